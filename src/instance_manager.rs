@@ -2,10 +2,10 @@
 //! directory, supervises `mysqld`, and answers the requests in [`crate::core::instances::protocol`].
 //!
 //! The option file makes every server start with `super_read_only` and without replication. The manager never makes a
-//! server writable, never starts replication and never chooses a source.
+//! server writable, and never chooses a source within the cluster.
 //!
 //! [`run`] shows the order: `image` checks the image, `provision` fills an empty volume, `supervise` runs the server,
-//! and `shutdown` stops it. `api` handles the requests meanwhile. `backup` is the separate program of a backup Job,
+//! and `shutdown` stops it. `api` handles the requests meanwhile. `standby` follows a source outside the cluster. `backup` is the separate program of a backup Job,
 //! which uses the same modules. The SQL is in `dialect::instance` of `baton-mysql`.
 
 mod accounts;
@@ -41,6 +41,7 @@ mod restore;
 mod scratch;
 mod server_log;
 mod shutdown;
+mod standby;
 mod status;
 mod supervise;
 mod time_zones;
@@ -97,6 +98,8 @@ pub(crate) struct Settings {
     pub(crate) readiness_address: SocketAddr,
     /// Listen address for MySQL's metrics, if they are enabled.
     pub(crate) metrics_address: Option<SocketAddr>,
+    /// Whether the cluster has `spec.standby` or `spec.import`.
+    pub(crate) has_source: bool,
 }
 
 impl Settings {
@@ -129,6 +132,7 @@ pub(crate) async fn run(settings: Settings) -> io::Result<()> {
     let mut server = None;
     tokio::select! {
         never = Box::pin(operate(&manager, &mut server)) => match never {},
+        never = Box::pin(standby::source::watch(&manager)) => match never {},
         _ = term.recv() => {}
         _ = interrupt.recv() => {}
         () = manager.stop.notified() => {}
@@ -151,7 +155,9 @@ async fn operate(manager: &Manager, server: &mut Option<Mysqld>) -> Infallible {
         sleep(RECHECK).await;
     };
     manager.update(|state| (state.report.version, state.report.problem) = (Some(version.to_string()), None));
-    if !manager.update(|state| state.report.has_data) {
+    if manager.update(|state| state.report.has_data) {
+        standby::wait_for_start(manager).await;
+    } else {
         provision::create_data(manager).await;
     }
     supervise::run(manager, server).await

@@ -93,6 +93,9 @@ pub(super) struct Run {
     /// Listen address for MySQL's metrics (/metrics), for example 0.0.0.0:9104. Default: no metrics.
     #[arg(long, env = "BATON_MYSQL_METRICS_ADDRESS")]
     mysql_metrics_address: Option<SocketAddr>,
+    /// Set if the cluster has spec.standby or spec.import.
+    #[arg(long, env = "BATON_HAS_SOURCE")]
+    has_source: bool,
     #[command(flatten)]
     control: Control,
 }
@@ -184,6 +187,7 @@ impl Common {
             control_address: control.control_address,
             readiness_address: (Ipv6Addr::LOCALHOST, 0).into(),
             metrics_address: None,
+            has_source: false,
         })
     }
 }
@@ -217,6 +221,7 @@ fn manage(args: Run) -> io::Result<()> {
         server_tls: std::path::absolute(args.server_tls)?,
         readiness_address: args.readiness_address,
         metrics_address: args.mysql_metrics_address,
+        has_source: args.has_source,
         ..args.common.settings(args.control)?
     };
     block_on(instance_manager::run(settings))?

@@ -21,6 +21,8 @@ mod run;
 mod schedules;
 mod status;
 
+pub(super) use self::assignment::history_id;
+
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt, future::ready, stream};

@@ -36,6 +36,7 @@ mod retained;
 mod role_labels;
 mod secrets;
 mod spec;
+pub(super) mod standby;
 mod state;
 mod status;
 mod steps;

@@ -21,13 +21,14 @@ use super::{
     manager::Manager,
     options,
     provision::{self, Order},
-    purge, repair,
+    purge, repair, standby,
     status::{self, Role},
 };
 use crate::{
     backup::{
         protocol::{RENEW, RestoreOrder},
         repository,
+        standby::{self as source, COPY, ORDER},
     },
     core::{
         instances::protocol::{self, Accounts, CloneRequest, ExportState, Initialize, Phase, Purge, Repair, Report},
@@ -57,6 +58,8 @@ pub(super) fn control(manager: Arc<Manager>) -> Router {
         .route(protocol::REPAIR, post(start_repair))
         .route(protocol::STOP, post(stop))
         .route(protocol::EXPORT, post(export))
+        .route(ORDER, post(follow_source))
+        .route(COPY, post(copy_source))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(manager)
 }
@@ -112,6 +115,22 @@ async fn clone(manager: Shared, body: Bytes) -> Reply {
     request.inherited =
         request.inherited.as_ref().map(options::validate).transpose().map_err(|it| invalid(it.message))?;
     submit(manager, Order::Clone(request)).await
+}
+
+fn parse_order(body: &[u8]) -> Result<source::Order, Refusal> {
+    let order: source::Order = parse(body)?;
+    accounts::validate(&Accounts { ensure: order.accounts.clone(), drop: Vec::new() }).map_err(invalid)?;
+    Ok(order)
+}
+
+async fn follow_source(State(manager): Shared, body: Bytes) -> Reply {
+    let accepted = standby::accept(&manager, parse_order(&body)?).await;
+    accepted.map_err(|error| failed(format!("failed to store the state of the standby: {error}")))?;
+    Ok(Json(manager.update(|state| state.report.clone())))
+}
+
+async fn copy_source(manager: Shared, body: Bytes) -> Reply {
+    submit(manager, Order::Copy(Box::new(parse_order(&body)?))).await
 }
 
 async fn submit(manager: Shared, order: Order) -> Reply {

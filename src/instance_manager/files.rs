@@ -84,6 +84,16 @@ impl Volume<'_> {
         self.0.join("relay-log-in-doubt")
     }
 
+    /// Returns the file with the state of a cluster that has a source.
+    pub(super) fn standby(self) -> PathBuf {
+        self.0.join("standby.json")
+    }
+
+    /// Returns the directory into which a standby downloads its source's archive.
+    pub(super) fn source_logs(self) -> PathBuf {
+        self.0.join("source-logs")
+    }
+
     /// Checks whether a data directory exists. If that cannot be determined it counts as existing, so that an
     /// unreadable volume is never initialized.
     pub(super) fn has_data(self) -> bool {

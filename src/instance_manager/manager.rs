@@ -9,7 +9,7 @@ use std::{
 use jiff::Timestamp;
 use tokio::sync::{Mutex as AsyncMutex, Notify, oneshot};
 
-use super::{Settings, accounts, configure::Stored, export::Job, files, options, provision::Order, repair};
+use super::{Settings, accounts, configure::Stored, export::Job, files, options, provision::Order, repair, standby};
 use crate::{
     backup::{Progress, repository::Repository},
     core::instances::{
@@ -44,6 +44,8 @@ pub(super) struct Manager {
     pub(super) restart: Notify,
     /// Signal to shut down.
     pub(super) stop: Notify,
+    /// The state of `spec.standby` and `spec.import`.
+    pub(super) standby: standby::Standby,
     /// The session for short queries.
     session: KeptSession,
     state: Mutex<State>,
@@ -90,7 +92,9 @@ impl Manager {
         let restored = files::read_json(&volume.restored()).ok().flatten().filter(|_| has_data);
         let restore_notes =
             files::read_json(&volume.restore_notes()).ok().flatten().filter(|_| has_data).unwrap_or_default();
-        let report = Report { has_data, inherited, restored, restore_notes, repairs: true, ..Report::default() };
+        let standby = Some(Box::new(standby::load(volume)?));
+        let report =
+            Report { has_data, inherited, restored, restore_notes, repairs: true, standby, ..Report::default() };
         let state = State {
             report,
             options: Stored::load(&settings)?,
@@ -119,6 +123,7 @@ impl Manager {
             repairs: AsyncMutex::default(),
             restart: Notify::new(),
             stop: Notify::new(),
+            standby: standby::Standby::default(),
             session: KeptSession::default(),
             state: Mutex::new(state),
         })

@@ -160,6 +160,10 @@ pub(super) fn server(settings: &Settings, merged: &Config) -> String {
     file.add_all(FIXED);
     file.add_plugins();
     file.add("server_id", &settings.server_id.to_string());
+    if settings.has_source {
+        // Clusters with the same namespace and name have the same IDs. GTIDs keep a transaction from being applied twice.
+        file.add("replicate_same_server_id", "ON");
+    }
     for name in ["port", "report_port"] {
         file.add(name, &settings.port.to_string());
     }

@@ -13,7 +13,7 @@ use super::{
     options,
     restore::{Outcome, Restorer},
     scratch::Scratch,
-    time_zones,
+    standby, time_zones,
 };
 use crate::{
     backup::protocol::RestoreOrder,
@@ -34,7 +34,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 const BACKOFF: ExponentialBuilder =
     ExponentialBuilder::new().with_min_delay(Duration::from_secs(2)).with_max_delay(PAUSE_MAX).without_max_times();
 
-const CLONE: clone::Limits = clone::Limits { size_field: "spec.instances.storage.size", rate_mib: 0 };
+pub(super) const CLONE: clone::Limits = clone::Limits { size_field: "spec.instances.storage.size", rate_mib: 0 };
 
 /// The operator's decision about an empty volume.
 #[derive(Debug)]
@@ -42,12 +42,14 @@ pub(super) enum Order {
     Bootstrap(Initialize),
     Restore(Box<RestoreOrder>),
     Clone(CloneRequest),
+    /// Copy the source of a standby.
+    Copy(Box<crate::backup::standby::Order>),
 }
 
 /// Passes an order to [`create_data`]. Returns `false` unless the manager is waiting for one.
 pub(super) fn submit(manager: &Manager, order: Order) -> bool {
     let (phase, clone) = match &order {
-        Order::Bootstrap(_) | Order::Restore(_) => (Phase::Bootstrapping, None),
+        Order::Bootstrap(_) | Order::Restore(_) | Order::Copy(_) => (Phase::Bootstrapping, None),
         Order::Clone(request) => (Phase::Cloning, Some(CloneProgress { donor: request.donor.clone(), percent: 0 })),
     };
     manager.update(|state| {
@@ -129,6 +131,10 @@ async fn attempt(
                     .await
             }
         },
+        Order::Copy(order) => {
+            let inherited = Box::pin(standby::copy::run(manager, scratch, restorer, &order)).await?;
+            publish(manager, volume.partial_clone(), Some(inherited)).await
+        }
         Order::Clone(request) => match Box::pin(clone::run(manager, scratch, &request, CLONE)).await {
             Ok(inherited) => {
                 scratch.process.kill().await;

@@ -88,7 +88,7 @@ async fn wait(server: &mut Offline, wanted: &GtidSet) -> Result<Option<Error>> {
 }
 
 /// Describes an error of the applier without its statement and its values, which can be passwords or personal data.
-fn failure(number: &str, message: &str, gtid: &str) -> Error {
+pub(super) fn cause(number: &str, message: &str) -> String {
     let starts = ["Could not execute", "Error '", "Error executing row event: '"];
     let text = starts
         .iter()
@@ -96,8 +96,11 @@ fn failure(number: &str, message: &str, gtid: &str) -> Error {
         .min();
     let text = text.map_or("", |start| &message[start..]);
     let end = [" '", "' on query", ", Error_code"].iter().filter_map(|end| text.find(end)).min();
-    let cause =
-        printable::line(&format!("error {number}: {}", text[..end.unwrap_or(text.len())].trim_end_matches('\'')));
+    printable::line(&format!("error {number}: {}", text[..end.unwrap_or(text.len())].trim_end_matches('\'')))
+}
+
+fn failure(number: &str, message: &str, gtid: &str) -> Error {
+    let cause = cause(number, message);
     if LOCAL_ERRORS.contains(&number) || gtid.is_empty() {
         return Kind::LocalFailure.error(format!("failed to apply the archive: {cause}"));
     }

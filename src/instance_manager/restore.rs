@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+pub(super) use self::finish::replace_accounts;
 use self::source::Source;
 use super::{
     assemble::{self, Assembly},

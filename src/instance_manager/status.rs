@@ -8,6 +8,7 @@ use super::{
     accounts,
     files::{self, Volume},
     manager::Manager,
+    standby,
 };
 use crate::{
     core::instances::protocol::{Phase, Report},
@@ -44,9 +45,10 @@ impl Role {
     }
 }
 
-/// Checks whether the server is writable or replicating.
+/// Checks whether the server is writable, replicating or the head of a standby.
 pub(super) async fn is_ready(manager: &Manager) -> bool {
-    manager.phase() == Phase::Running && Role::read(manager).await.is_ok_and(|it| it.is_writable() || it.replicating)
+    manager.phase() == Phase::Running
+        && Role::read(manager).await.is_ok_and(|it| it.is_writable() || it.replicating || standby::is_head(manager))
 }
 
 /// Returns the current report. If the server or the volume does not respond, the fields about it keep their last

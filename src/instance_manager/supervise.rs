@@ -10,7 +10,7 @@ use super::{
     manager::Manager,
     options, paths, power,
     process::{self, Mysqld},
-    query_logs, status, unlogged,
+    query_logs, standby, status, unlogged,
 };
 use crate::{
     core::instances::{
@@ -122,6 +122,7 @@ async fn watch(manager: &Manager, process: &mut Mysqld) -> Down {
         never = certificates::reload(manager) => match never {},
         never = query_logs::follow(manager) => match never {},
         never = unlogged::watch(manager) => match never {},
+        never = Box::pin(standby::serve(manager)) => match never {},
     };
     match exit.code() {
         Some(RESTART) => Down::Restart,

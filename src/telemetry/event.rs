@@ -16,6 +16,7 @@ pub mod process;
 pub mod quarantine;
 pub mod recovery;
 pub mod route;
+pub(crate) mod standby;
 pub mod trace;
 
 use super::metrics::Metrics;

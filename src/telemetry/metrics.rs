@@ -9,6 +9,7 @@ mod instances;
 mod leadership;
 mod per_cluster;
 pub(crate) mod proxies;
+mod standby;
 
 use prometheus::{
     HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder, core::Collector,
@@ -26,6 +27,7 @@ use backups::BackupMetrics;
 use instances::InstanceMetrics;
 use leadership::LeadershipMetrics;
 use per_cluster::PerCluster;
+use standby::StandbyMetrics;
 
 /// Error from registering or encoding metrics.
 #[derive(Debug, thiserror::Error)]
@@ -127,6 +129,7 @@ pub struct Metrics {
     traces_lost: IntCounter,
     pub(super) instances: InstanceMetrics,
     pub(super) backups: BackupMetrics,
+    pub(super) standby: StandbyMetrics,
     pub(crate) proxies: proxies::ProxyMetrics,
 }
 
@@ -205,6 +208,7 @@ impl Metrics {
             )?,
             instances: InstanceMetrics::new(add)?,
             backups: BackupMetrics::new(add)?,
+            standby: StandbyMetrics::new(add)?,
             proxies: proxies::ProxyMetrics::new(add)?,
             registry: registry.clone(),
         };

@@ -13,7 +13,7 @@ use super::{
     MysqlBackup, MysqlBackupSchedule, MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet, MysqlOperation,
     MysqlRegistration, MysqlSwitchover, MysqlUser,
     additions::{BackupAdditions, EndpointAddition, InstanceAdditions, RestoreAdditions, TestAdditions, UserAdditions},
-    mysql_cluster::instances::defaults::DEPENDENT,
+    mysql_cluster::{instances::defaults::DEPENDENT, standby::SourceAdditions},
     unsupported::UNSUPPORTED,
 };
 
@@ -43,6 +43,7 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     if let Some(spec) = cluster.pointer_mut(SPEC) {
         add_fields::<InstanceAdditions>(&mut spec["properties"]["instances"]);
         add_backup_fields(spec);
+        add_source_fields(spec);
         add_proxy_rule(spec);
         reject_unsupported(spec);
         remove_dependent_defaults(spec);
@@ -92,6 +93,29 @@ fn add_backup_fields(spec: &mut Value) {
     let rule = "!has(self.backup) || !has(self.backup.autoRestore) || !self.backup.autoRestore || has(self.instances)";
     if let Some(rules) = spec["x-kubernetes-validations"].as_array_mut() {
         rules.push(json!({ "rule": rule, "message": "backup.autoRestore requires instances" }));
+    }
+}
+
+/// Adds `standby` and `import` to the schema of `spec`.
+fn add_source_fields(spec: &mut Value) {
+    add_fields::<SourceAdditions>(spec);
+    for store in ["gcs", "azure"] {
+        add_fields::<EndpointAddition>(
+            &mut spec["properties"]["standby"]["properties"]["repository"]["properties"][store],
+        );
+    }
+    let rules = [
+        (
+            "!has(self.standby) && !has(self.__import__) || has(self.instances) && !has(self.servers) && !has(self.podSelector)",
+            "standby and import require instances, and neither servers nor podSelector",
+        ),
+        (
+            "!has(self.__import__) || !has(self.standby) && !has(self.restore)",
+            "import cannot be combined with standby or restore",
+        ),
+    ];
+    if let Some(present) = spec["x-kubernetes-validations"].as_array_mut() {
+        present.extend(rules.map(|(rule, message)| json!({ "rule": rule, "message": message })));
     }
 }
 

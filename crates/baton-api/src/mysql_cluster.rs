@@ -16,6 +16,8 @@ pub mod proxy;
 pub mod repair;
 pub mod routing;
 pub mod servers;
+#[doc(hidden)]
+pub mod standby;
 pub mod status;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
@@ -63,6 +65,8 @@ pub(crate) fn mysql_port() -> u16 {
     validation = ("!has(self.spec.instances) || self.metadata.name.matches('^[a-z]([-a-z0-9]{0,46}[a-z0-9])?$')", "with spec.instances, metadata.name must start with a letter, contain no dots and have at most 48 characters, because it is the name of a Service"),
     validation = ("self.metadata.name.size() <= 52", "metadata.name must not be longer than 52 characters, because it is part of the names of Services, MysqlFailovers and Jobs"),
     validation = ("has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) && has(oldSelf.status.restore)", "restore cannot be removed before it has finished, because the cluster would start empty; correct it, or delete the MysqlCluster"),
+    validation = ("has(self.spec.standby) || has(self.spec.__import__) || !has(oldSelf.spec.standby) && !has(oldSelf.spec.__import__) || has(oldSelf.status) && has(oldSelf.status.standby) && oldSelf.status.standby.phase == 'Primary'", "standby and import can be removed only from the primary side; promote the cluster first, or delete it"),
+    validation = ("has(self.spec.__import__) ? has(oldSelf.spec.__import__) : !has(oldSelf.spec.__import__) || has(oldSelf.status) && has(oldSelf.status.standby) && oldSelf.status.standby.phase == 'Primary'", "import can be set only on a new cluster, and removed only after its promotion"),
     printcolumn(name = "Primary", type_ = "string", json_path = ".status.primary"),
     printcolumn(name = "Servers", type_ = "string", json_path = ".status.answering", description = "Number of servers that respond to probes, out of all known servers"),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
@@ -72,6 +76,7 @@ pub(crate) fn mysql_port() -> u16 {
     printcolumn(name = "Last-Failover", type_ = "date", json_path = ".status.lastFailover.time"),
     printcolumn(name = "Instances", type_ = "string", json_path = ".status.rollout.ready", description = "Number of working instances, out of spec.instances.count"),
     printcolumn(name = "Progress", type_ = "string", json_path = ".status.rollout.progress", description = "Current step of creating, scaling or updating the instances"),
+    printcolumn(name = "Side", type_ = "string", json_path = ".status.standby.phase", priority = 1, description = "Role of a cluster with spec.standby or spec.import"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
 )]
 #[serde(rename_all = "camelCase", remote = "Self")]

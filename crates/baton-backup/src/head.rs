@@ -45,6 +45,9 @@ pub struct Checkpoint {
     pub interval_ms: Option<u64>,
     /// Whether the primary has shut down, and the archive has all its transactions.
     pub sealed: bool,
+    /// The state of a cluster with `spec.standby`, which the other side reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub side: Option<baton_core::standby::side::Side>,
 }
 
 /// The last archived transaction that originated on the primary. A transaction that reuses its GTID has a different

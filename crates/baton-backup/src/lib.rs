@@ -8,6 +8,7 @@
 //! | [`store`], [`repository`], `blob`, `keys` | Objects, compression, encryption and checksums. |
 //! | `head`, `segments`, `findings`, `histories` | The kinds of object, and how each is found. |
 //! | [`inventory`], `locate`, [`data`], [`replay`], `search`, [`drops`], `verify`, `prune` | Reading and writing whole backups and archives. |
+//! | `standby` | The orders and the signal of a standby, and the reader of its source's archive. |
 //! | [`archiver`], `replay_options`, `shutdown` | Follows the primary's binary log, and records how to apply it. |
 
 pub mod archiver;
@@ -45,6 +46,8 @@ pub mod search;
 mod segments;
 #[doc(hidden)]
 pub mod shutdown;
+#[doc(hidden)]
+pub mod standby;
 mod statement;
 pub mod store;
 #[cfg(test)]

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Error, Kind, Result, catalog::Range, format::History, plan::Target, repository::Settings, retention::Retention,
+    standby::Signal,
 };
 
 /// `POST` with an [`Assignment`]. The archiver returns an [`ArchiveReport`], and a backup Job its current step.
@@ -92,13 +93,14 @@ impl Server {
         Source::connect(&address, &options).await.map_err(|error| self.failed(&error))
     }
 
-    /// Reads the position of the primary, and checks that it is writable. Its transactions are then confirmed commits.
+    /// Reads the position of the primary, and checks that it is writable or the head of a standby. Its transactions are
+    /// then confirmed commits.
     ///
     /// # Errors
     /// The query fails, or the server is read-only.
     pub async fn confirmed(&self, session: &mut Source) -> Result<Position> {
         let position = session.position().await.map_err(|error| self.failed(&error))?;
-        match position.writable {
+        match position.writable || Signal::read(session).await.ok().flatten().is_some_and(|it| it.is_standby_head) {
             true => Ok(position),
             false => Err(Kind::SourceUnavailable.error(format!("the primary {} is not writable", self.0.donor))),
         }
@@ -234,6 +236,9 @@ pub struct RestoreOrder {
     /// Set if the cluster restores its own latest state. It then replaces the request's history and target.
     #[serde(default)]
     pub automatic: Option<Automatic>,
+    /// Whether the data is for a standby, which keeps the source's scheduled events for its promotion.
+    #[serde(default)]
+    pub standby: bool,
 }
 
 /// An automatic restore: the cluster restores its latest state if the repository has backups of it.

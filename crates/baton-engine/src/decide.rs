@@ -5,6 +5,7 @@ use super::{
     facts::{Facts, History},
     repair_plan::{RepairPlan, plan_repairs},
     scheduler::is_steady_state,
+    standby,
     view::{explain, view},
 };
 use baton_core::{
@@ -81,6 +82,15 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let policy = &facts.desired.policy;
     let topology = Topology::of(snapshot);
     let mut analyses = analysis::analyse_topology(snapshot, policy, &topology);
+    if !policy.forbids_writes() {
+        return decide_on(snapshot, facts, &topology, analyses);
+    }
+    analyses.retain(|analysis| standby::applies(analysis, snapshot, policy));
+    standby::restrict(decide_on(snapshot, facts, &topology, analyses), snapshot, facts)
+}
+
+fn decide_on(snapshot: &Snapshot, facts: &Facts<'_>, topology: &Topology, mut analyses: Vec<Analysis>) -> Decision {
+    let policy = &facts.desired.policy;
     // Ignore analyses of the server that is being promoted. Its intermediate states would be reported as problems.
     let promoted = facts.recovering.and_then(|record| record.new_primary.as_ref());
     analyses.retain(|analysis| Some(&analysis.server) != promoted);
@@ -110,7 +120,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let record = semi_sync::plan(snapshot, policy).record;
     let record = record.or_else(|| housekeeping::succession(snapshot, policy, history.last.as_ref()));
     let record = record.filter(|_| !urgent && !policy.paused);
-    let mut outlook = plan_repairs(snapshot, facts, &topology, &analyses, urgent || facts.recovering.is_some());
+    let mut outlook = plan_repairs(snapshot, facts, topology, &analyses, urgent || facts.recovering.is_some());
     if let Some(Reopening::Held(addr, reason)) = reopening.filter(|_| facts.recovering.is_none()) {
         outlook.reasons.insert(addr, reason);
     }
@@ -120,7 +130,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
         Some((until, reason)) if snapshot.at < *until => readiness.barred(reason),
         _ => readiness.refused_by(&policy.hooks),
     };
-    let mut view = view(snapshot, facts, &topology, &analyses, readiness);
+    let mut view = view(snapshot, facts, topology, &analyses, readiness);
     explain(&mut view, &outlook.reasons);
     Decision { view, next, record, outlook, put_off, calm, lost: failing }
 }

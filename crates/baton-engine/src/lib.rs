@@ -18,6 +18,7 @@ pub mod repair_plan;
 mod requests;
 pub mod runner;
 mod scheduler;
+mod standby;
 #[cfg(test)]
 mod tests;
 mod view;

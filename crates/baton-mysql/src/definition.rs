@@ -125,6 +125,11 @@ pub(crate) fn is_source_test(status: &Row) -> bool {
     name(status) == SourceTest::CHANNEL
 }
 
+/// Whether a row of `SHOW REPLICA STATUS` is no part of the topology: a source test, or the source of a standby.
+pub(crate) fn is_hidden(status: &Row) -> bool {
+    is_source_test(status) || name(status) == baton_core::standby::CHANNEL
+}
+
 /// The source in a row of `SHOW REPLICA STATUS`.
 pub(crate) fn source(status: &Row) -> Option<ServerAddr> {
     let row = Named(status);

@@ -153,7 +153,7 @@ async fn has_certificate(session: &mut Session, have_ssl: Option<&str>) -> Resul
 async fn channels(session: &mut Session) -> Result<Vec<Definition>, SessionError> {
     let version = session.version;
     let mut status = rows(session, "SHOW REPLICA STATUS", &dialect::probe::channels(version)).await?;
-    status.retain(|row| !definition::is_source_test(row));
+    status.retain(|row| !definition::is_hidden(row));
     let (mut configuration, mut accounts) = (Vec::new(), Vec::new());
     if !status.is_empty() && version.has_replication_tables() {
         configuration = rows(session, "the channel options query", sql::CHANNEL_OPTIONS).await?;

@@ -24,7 +24,7 @@ use crate::{
 
 /// Returns the name of a cluster's directory in the repository, which is called its history. A recreated cluster gets
 /// another directory, so that it cannot damage the backups of the earlier cluster.
-pub(super) fn history_id(cluster: &MysqlCluster) -> String {
+pub(crate) fn history_id(cluster: &MysqlCluster) -> String {
     format!("{}-{}", cluster.name_any(), cluster.uid().unwrap_or_default().chars().take(8).collect::<String>())
 }
 
@@ -64,7 +64,9 @@ pub(super) fn sources(cluster: &MysqlCluster, known: Option<(&EngineView, &Conne
     let instances = status.map(|status| status.instances.as_slice()).unwrap_or_default();
     let servers = view.state.snapshot.servers.values().filter(|state| !state.is_binlog_reader()).count();
     let joins = |it: &InstanceStatus| it.membership == Membership::Pending && it.problem.is_none();
-    let writable = view.primary().filter(|(_, seen)| seen.settings.writable() && !view.is_recovering());
+    // The head of a standby takes the place of the primary.
+    let is_standby = view.state.policy.forbids_writes();
+    let writable = view.primary().filter(|(_, seen)| (seen.settings.writable() || is_standby) && !view.is_recovering());
     Sources {
         epoch,
         primary: writable.map(|(address, _)| Server(connect.login(address))),

@@ -76,6 +76,14 @@ pub(crate) fn add_access(spec: &Repository, writable: bool, metadata: &mut Objec
     let Some(volume) = &spec.volume else { return };
     let claim = PersistentVolumeClaimVolumeSource { claim_name: volume.claim_name.clone(), read_only: None };
     let name = "repository";
+    if pod
+        .volumes
+        .iter()
+        .flatten()
+        .any(|volume| volume.name == name && volume.persistent_volume_claim.as_ref() == Some(&claim))
+    {
+        return;
+    }
     pod.volumes.get_or_insert_default().push(Volume {
         name: name.to_owned(),
         persistent_volume_claim: Some(claim),

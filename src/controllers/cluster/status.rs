@@ -108,7 +108,7 @@ impl StatusInput {
     }
 }
 
-fn is_finished(last: &FailoverSummary) -> bool {
+pub(crate) fn is_finished(last: &FailoverSummary) -> bool {
     [Phase::Succeeded, Phase::Failed, Phase::Refused].map(phase_name).contains(&last.phase.as_str())
 }
 

@@ -31,6 +31,7 @@ use translate::{read_phase, status_of};
 
 use crate::{
     api::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
+    controllers::instances::standby,
     core::{
         failover::recovery::{FailedRole, Phase, Recovery},
         model::id::ClusterKey,
@@ -412,6 +413,10 @@ fn epoch_swap(
         std::cmp::Ordering::Equal => {
             let holder = holder.map_or_else(|| "another recovery".to_owned(), |name| format!("MysqlFailover {name}"));
             Err(JournalError::Lost(format!("epoch {current} was already started by {holder}")))
+        }
+        // The engine may not have seen the demotion yet. Both are written by compare-and-swap, so one of them is first.
+        std::cmp::Ordering::Less if status.standby.as_ref().is_some_and(standby::stored::is_read_only) => {
+            Err(JournalError::Lost("the cluster is a standby".to_owned()))
         }
         std::cmp::Ordering::Less if first_start::applies(cluster, recovery) => {
             (status.epoch, status.first_start) = (Some(wanted), Some(name.to_owned()));

@@ -32,6 +32,8 @@ use crate::{
 const INTERNAL: [(&str, &str, AccountRole); 2] =
     [("", "baton_operator", AccountRole::Operator), ("replication-", "baton_replica", AccountRole::Replication)];
 const NEXT: &str = "next-";
+/// Prefix of the keys with the user names before the last rotation.
+const FORMER: &str = "former-";
 /// Time within which every operator replica has read a changed Secret, in seconds.
 const REREAD_S: i64 = 25;
 
@@ -40,6 +42,10 @@ const REREAD_S: i64 = 25;
 pub(super) struct Generated {
     operator: Content,
     admin: Content,
+    /// Whether the cluster has `spec.standby`. Its servers then also have the other side's generated accounts.
+    is_paired: bool,
+    /// The account of the other side.
+    pub(super) for_standby: Option<Account>,
 }
 
 impl Generated {
@@ -53,6 +59,8 @@ impl Generated {
         Ok(Self {
             operator: secrets::update(api, cluster, &names::operator_secret(name), operator).await?,
             admin: secrets::update(api, cluster, &names::admin_secret(name), admin).await?,
+            is_paired: cluster.source.is_some(),
+            for_standby: None,
         })
     }
 
@@ -62,7 +70,7 @@ impl Generated {
             INTERNAL.map(|(key, _, role)| account(&self.operator, &format!("{prefix}{key}"), role))
         };
         let admin = account(&self.admin, "", AccountRole::Administrator);
-        internal("").into_iter().chain(internal(NEXT)).chain([admin]).flatten().collect()
+        internal("").into_iter().chain(internal(NEXT)).chain([admin, self.for_standby.clone()]).flatten().collect()
     }
 
     /// Returns the accounts that are in use, without those that a rotation is preparing.
@@ -76,7 +84,7 @@ impl Generated {
         let wanted = self.wanted();
         let unused = |user: &&String| !in_use.contains(*user) && wanted.iter().all(|account| account.user != **user);
         let reread = self.operator.is_older_than(REREAD_S, now);
-        let drop = primary.accounts.keys().filter(unused).filter(|_| reread).cloned().collect();
+        let drop = self.own(primary).filter(unused).filter(|_| reread).cloned().collect();
         Accounts { ensure: wanted.into_iter().filter(|account| !has(primary, account)).collect(), drop }
     }
 
@@ -84,8 +92,16 @@ impl Generated {
     pub(super) fn is_settled(&self, report: &Report) -> bool {
         let wanted = self.wanted();
         !self.is_rotating()
-            && report.accounts.len() == wanted.len()
+            && self.own(report).count() == wanted.len()
             && wanted.iter().all(|account| has(report, account))
+    }
+
+    /// Returns the names of a server's generated accounts, without those that may be the other side's.
+    fn own<'a>(&'a self, report: &'a Report) -> impl Iterator<Item = &'a String> {
+        let wanted = self.wanted();
+        let former = INTERNAL.map(|(key, ..)| self.operator.data.get(&format!("{FORMER}{key}username")));
+        let is_own = move |user: &&String| former.contains(&Some(user)) || wanted.iter().any(|it| it.user == **user);
+        report.accounts.keys().filter(move |user| !self.is_paired || is_own(user))
     }
 
     fn is_rotating(&self) -> bool {
@@ -106,6 +122,9 @@ impl Generated {
         let switch = |content: &mut Content| {
             // Another leader may have changed the Secret since it was read.
             if *content == self.operator {
+                for (key, ..) in INTERNAL.into_iter().filter(|_| self.is_paired) {
+                    content.set(&format!("{FORMER}{key}username"), content.get(&format!("{key}username")).to_owned());
+                }
                 let next: Vec<_> = content.data.extract_if(.., |key, _| key.starts_with(NEXT)).collect();
                 content.data.extend(next.into_iter().map(|(key, value)| (key.replacen(NEXT, "", 1), value)));
                 content.changed_at = Some(Timestamp::now());

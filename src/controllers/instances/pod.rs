@@ -87,6 +87,7 @@ impl<'a> PodBuilder<'a> {
             ],
         );
         containers::move_to_data_volume(&mut spec, &self.template_spec().cloned().unwrap_or_default());
+        super::standby::pods::prepare(self.cluster, &mut metadata, &mut spec);
         restore::prepare_pod(self.cluster, &name, &mut metadata, &mut spec);
         spec.hostname = Some(name);
         spec.subdomain = Some(names::instances_service(cluster));

@@ -19,6 +19,7 @@ use super::{
     repairs::{self, Repairs},
     restore, role_labels,
     spec::Cluster,
+    standby::{self, StandbyController},
     state::{self, Sources},
     status::{self, Rendering},
     steps::{Executor, Failure},
@@ -52,6 +53,7 @@ use crate::{
         instances::{
             InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved, NodeLossPredicted, SpecWarning,
         },
+        standby::StandbyObserved,
     },
 };
 
@@ -90,6 +92,7 @@ pub(super) struct InstanceController {
     nodes: Option<watch::Receiver<Listed>>,
     spreading: Spreading,
     healing: Healing,
+    standby: StandbyController,
     /// The API server's 403 error for the pods' role labels. It is only a warning in the status.
     label_refusal: Option<String>,
     /// The warnings about the spec that this process has emitted and that still apply.
@@ -99,6 +102,7 @@ pub(super) struct InstanceController {
 impl Drop for InstanceController {
     fn drop(&mut self) {
         InstancesForgotten { cluster: &self.key }.emit(&self.shared.metrics);
+        StandbyObserved::none(&self.key).emit(&self.shared.metrics);
     }
 }
 
@@ -126,6 +130,7 @@ impl InstanceController {
             nodes,
             spreading: Spreading::default(),
             healing: Healing::default(),
+            standby: StandbyController::default(),
             label_refusal: None,
             warnings: Vec::new(),
         }
@@ -220,11 +225,12 @@ impl InstanceController {
             Ok(revision) => Box::pin(self.admit(&cluster, settings, revision)).await.and(target),
             Err(_) => target,
         };
+        self.standby.prepare(&shared, &cluster).await?;
         let reports = state::reports(&support.managers, &cluster, &observed).await;
         // Read the engine's state last. An unresponsive instance manager delays `reports`, which would make it stale.
         let (view, resources) = (self.engine_view().await?, shared.registry.resources(&self.key));
         let (view, switchovers, fixed_size) = (view.as_ref(), &resources.objects.switchovers, &self.fixed_size);
-        let state = Sources {
+        let mut state = Sources {
             cluster: &cluster,
             target: &target,
             observed: &observed,
@@ -238,24 +244,14 @@ impl InstanceController {
         if self.holds_back(view) {
             return Ok(BUSY);
         }
-        let (nodes, plan) = self.plan(&cluster, &observed, &state, support);
+        standby::planner::adapt(&cluster, view, &mut state);
         let target = target.as_ref().ok();
-        cluster.risks = self.label_refusal.iter().cloned().chain(repairs::risks(&cluster, &state)).collect();
-        let status = Rendering {
-            cluster: &cluster,
-            observed: &observed,
-            state: &state,
-            nodes: &nodes,
-            plan: &plan,
-            target,
-            now,
-        }
-        .status();
-        self.write_status(&mut cluster, status).await?;
+        let (nodes, plan) =
+            Box::pin(self.decide(&mut cluster, (&observed, &state, view), support, target, now)).await?;
         self.measure(&cluster, &observed, &state, support);
 
         let mut accounts = support.accounts.clone();
-        let (cluster, managers) = (&cluster, &support.managers);
+        let (cluster, managers, routes) = (&cluster, &support.managers, &self.standby.routes().clone());
         let executor = Executor {
             shared: &shared,
             settings,
@@ -267,13 +263,39 @@ impl InstanceController {
             target,
             managers,
             accounts: support.accounts.as_ref(),
+            routes,
         };
+        Box::pin(self.standby.execute(&executor)).await;
         let executed = Box::pin(self.execute(&executor, &plan)).await;
         let maintained = Box::pin(self.maintain(&executor, view, accounts.as_mut())).await;
         support.accounts = accounts;
         executed.and(maintained)?;
         let recovered = self.failure.take().is_some();
-        Ok(if recovered { BUSY } else { pause(&state, &plan) })
+        Ok(if recovered { BUSY } else { pause(&state, &plan) }.min(self.standby.pause()))
+    }
+
+    /// Plans the next steps, and persists their records in the status.
+    async fn decide(
+        &mut self,
+        cluster: &mut Cluster,
+        (observed, state, view): (&Observed, &State, Option<&EngineView>),
+        support: &mut Support,
+        target: Option<&RevisionStatus>,
+        now: Timestamp,
+    ) -> Result<(Nodes, Plan), Failure> {
+        if let Some(accounts) = &mut support.accounts {
+            // The manager of an earlier release would reject all accounts if it got this one.
+            let is_known = state.instances.iter().filter_map(|it| it.report.as_ref()).all(|it| it.standby.is_some());
+            accounts.for_standby = self.standby.routes().account(cluster).filter(|_| is_known);
+        }
+        let (nodes, mut plan) = self.plan(cluster, observed, state, support);
+        standby::planner::retire(cluster, observed, &mut plan);
+        let side = self.standby.step(cluster, state, view, &mut plan);
+        cluster.risks = self.label_refusal.iter().cloned().chain(repairs::risks(cluster, state)).collect();
+        let mut status = Rendering { cluster, observed, state, nodes: &nodes, plan: &plan, target, now }.status();
+        self.standby.render((cluster, state, view), side, &mut status);
+        self.write_status(cluster, status).await?;
+        Ok((nodes, plan))
     }
 
     /// Checks that the API server admits the pods of a new revision, before any running instance is assigned to it.

@@ -54,6 +54,9 @@ impl Wanted {
     /// Returns the restore that `spec.restore` requests, or that `autoRestore` requests for a cluster without data.
     /// `spec` is the cluster's spec as JSON.
     pub(super) fn of(cluster: &MysqlCluster, spec: &Value, status: &MysqlClusterStatus) -> Option<Self> {
+        if status.standby.as_ref().is_some_and(super::standby::stored::is_read_only) {
+            return None;
+        }
         if let Some(restore) = &cluster.spec.restore {
             return Some(Self { spec: restore.clone(), stored: spec["restore"].clone(), automatic: false });
         }
@@ -89,7 +92,8 @@ impl Wanted {
                 Some(Automatic { namespace: cluster.key.namespace.clone(), name: cluster.key.name.clone(), scripts });
         }
         let request = RestoreRequest { repository, history: self.spec.history.clone(), target, accounts };
-        Ok(RestoreOrder { request, requested: cluster.object.creation_timestamp().map(|time| time.0), skip, automatic })
+        let requested = cluster.object.creation_timestamp().map(|time| time.0);
+        Ok(RestoreOrder { request, requested, skip, automatic, standby: false })
     }
 }
 

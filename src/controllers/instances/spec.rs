@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{containers, digest, options, restore};
+use super::{containers, digest, options, restore, standby};
 use crate::{
     api::{
         MysqlCluster, MysqlClusterStatus,
@@ -51,6 +51,8 @@ pub(super) struct Cluster {
     /// The fields of `spec.instances` that `Instances` lacks.
     pub(super) additions: InstanceAdditions,
     pub(super) restore: Option<restore::Wanted>,
+    /// `spec.standby` or `spec.import`.
+    pub(super) source: Option<standby::source::Source>,
     pub(super) status: MysqlClusterStatus,
     pub(super) rollout: RolloutStatus,
     /// Whether the user has named a Secret with existing accounts.
@@ -71,6 +73,7 @@ impl Cluster {
             key,
             additions: InstanceAdditions::deserialize(&spec["instances"]).ok()?,
             restore: restore::Wanted::of(&object, spec, &status),
+            source: standby::source::Source::of(spec).ok()?,
             risks: Vec::new(),
             sees_nodes: false,
             uid: object.uid().unwrap_or_default(),
@@ -154,6 +157,9 @@ impl Cluster {
         let mut pod_hash = digest(&json!([image, resources, template, restart]));
         if metrics {
             pod_hash = digest(&json!([pod_hash, "metrics"]));
+        }
+        if let Some(inputs) = standby::pods::inputs(self) {
+            pod_hash = digest(&json!([pod_hash, inputs]));
         }
         Ok(RevisionStatus {
             name: digest(&json!([pod_hash, config])),

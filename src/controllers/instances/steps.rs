@@ -25,6 +25,7 @@ use super::{
     pod::PodBuilder,
     retained,
     spec::Cluster,
+    standby::{self, source::Routes},
     switchover,
 };
 use crate::{
@@ -91,6 +92,7 @@ pub(super) struct Executor<'a> {
     pub(super) target: Option<&'a RevisionStatus>,
     pub(super) managers: &'a Managers,
     pub(super) accounts: Option<&'a Generated>,
+    pub(super) routes: &'a Routes,
 }
 
 impl Executor<'_> {
@@ -236,9 +238,14 @@ impl Executor<'_> {
         check_leadership(self.shared)
     }
 
-    /// Creates the first server, from the repository if the spec names one.
+    /// Creates the first server, from the source or the repository if the spec names one.
     async fn bootstrap(&self, number: u32) -> Result<(), Failure> {
         let generated = self.accounts.ok_or_else(|| Failure::Transient("the accounts are not generated".to_owned()))?;
+        if let Some(instance) = self.instance(number)
+            && Box::pin(standby::copy(self, instance)).await?
+        {
+            return Ok(());
+        }
         let accounts = Accounts { ensure: generated.wanted(), drop: Vec::new() };
         match &self.cluster.restore {
             Some(wanted) => self.send(number, protocol::RESTORE, &Box::pin(wanted.order(self, accounts)).await?).await,
@@ -371,6 +378,11 @@ impl Executor<'_> {
             }
             Step::CreatePod(number) => (number, "PodCreated", "created the pod".to_owned()),
             Step::DeletePod(number, reason) => (number, "PodDeleted", format!("deleted the pod, because {reason}")),
+            Step::Bootstrap(number)
+                if self.cluster.status.standby.as_ref().is_some_and(standby::stored::is_read_only) =>
+            {
+                (number, "Copying", "copying the source for the cluster's first server".to_owned())
+            }
             Step::Bootstrap(number) if self.cluster.restore.is_some() => {
                 (number, "Restoring", "reading the repository for the cluster's first server".to_owned())
             }

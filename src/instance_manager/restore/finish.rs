@@ -21,7 +21,8 @@ pub(super) async fn run(
     let unknown = events::set(&mut server, &enabled).await?;
     notes.extend(engines::list("these scheduled events stay disabled until ALTER EVENT enables them", &unknown));
     let chosen = manager.effective_config().keys().any(|name| options::strict(name) == SCHEDULER);
-    if order.automatic.is_none() && !chosen && events::read(&mut server).await?.into_values().any(|enabled| enabled) {
+    let is_copy = order.automatic.is_none() && !order.standby;
+    if is_copy && !chosen && events::read(&mut server).await?.into_values().any(|enabled| enabled) {
         inherited.insert(SCHEDULER.to_owned(), "OFF".to_owned());
         notes.push(format!("scheduled events do not run until spec.instances.config.{SCHEDULER} is ON"));
     }
@@ -46,7 +47,7 @@ async fn prepared(server: &mut Offline) -> Result<Vec<String>> {
 }
 
 /// Replaces the generated accounts of the old cluster.
-async fn replace_accounts(server: &mut Offline, wanted: &Accounts) -> Result<()> {
+pub(in super::super) async fn replace_accounts(server: &mut Offline, wanted: &Accounts) -> Result<()> {
     let old = accounts::fingerprints(server.sql.rows(accounts::FINGERPRINTS).await?).into_keys();
     let drop = old.filter(|user| wanted.ensure.iter().all(|account| account.user != *user)).collect();
     Ok(accounts::apply(&mut server.sql, &Accounts { ensure: wanted.ensure.clone(), drop }).await?)

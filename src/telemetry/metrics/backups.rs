@@ -68,7 +68,7 @@ impl BackupMetrics {
     }
 }
 
-fn set(family: &PerCluster<IntGaugeVec>, cluster: &ClusterKey, value: Option<impl TryInto<i64>>) {
+pub(super) fn set(family: &PerCluster<IntGaugeVec>, cluster: &ClusterKey, value: Option<impl TryInto<i64>>) {
     match value.and_then(|value| value.try_into().ok()) {
         Some(value) => family.with(cluster, &[]).set(value),
         None => family.forget(cluster),

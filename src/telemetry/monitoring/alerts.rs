@@ -306,6 +306,23 @@ pub const CLUSTERS: &[Alert] = &[
         about: "Restoring the latest state would take longer than spec.backup.restoreTimeLimit.",
         advice: "Run kubectl baton backup, and schedule backups more often.",
     },
+    Alert {
+        name: "BatonStandbyNotReady",
+        severity: Severity::Major,
+        hold: "5m",
+        expr: r#"max by (cluster, reason) (baton_standby_problem{reason!~"Copying|Comparing"}) > 0"#,
+        about: "The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the \
+                commits of the last baton_standby_lag_seconds.",
+        advice: "Read the condition StandbyReady and status.standby.wouldLose.",
+    },
+    Alert {
+        name: "BatonBothSidesWritable",
+        severity: Severity::Critical,
+        hold: "1m",
+        expr: r#"max by (cluster) (baton_standby_problem{reason="BothPrimary"}) > 0"#,
+        about: "The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept.",
+        advice: "Set spec.standby.role to Standby on the side that was replaced, or keep its clients away.",
+    },
 ];
 
 /// Prometheus rule file.

@@ -70,6 +70,11 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,
 
+    /// Role and lag of a cluster that follows a source (spec.standby, spec.import).
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<super::standby::StandbyStatus>,
+
     /// Hosts of clients that read a binary log but are not replicas, such as Debezium, canal, mysqlbinlog or Baton's
     /// archiver. They have no effect on a failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -125,6 +130,7 @@ pub struct MysqlClusterStatus {
     /// progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
     /// intended effect. UpToDate: all instances work and match the spec. BackedUp: a current backup exists. Archiving:
     /// new transactions reach the repository. ProxyReady: the primary Service points to all pods of Baton's proxy.
+    /// StandbyReady: the standby follows the primary side; a standby itself is Ready while it serves reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

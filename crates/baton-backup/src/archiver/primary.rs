@@ -13,7 +13,7 @@ use baton_mysql::{
 };
 use tokio::time::sleep;
 
-use crate::{Kind, Result, protocol::Server, replay_options, shutdown};
+use crate::{Kind, Result, protocol::Server, replay_options, shutdown, standby::Signal};
 
 /// Interval and number of the polls that wait for a transaction from the binary log to appear in `gtid_executed`.
 const CONFIRM: (Duration, u32) = (Duration::from_millis(100), 50);
@@ -40,6 +40,8 @@ pub(super) struct Primary {
     pub(super) filter: Option<String>,
     pub(super) seen: Position,
     pub(super) shutdown: Shutdown,
+    /// The state of a cluster with `spec.standby`.
+    pub(super) signal: Option<Signal>,
     /// Value of `gtid_purged` when this session last found that the primary continues the archive.
     pub(super) checked: Option<baton_core::model::gtid::GtidSet>,
 }
@@ -63,6 +65,7 @@ impl Primary {
             filter,
             seen,
             shutdown: Shutdown::None,
+            signal: None,
             checked,
         };
         primary.rows(shutdown::SET_FOLLOWING).await?;
@@ -78,8 +81,19 @@ impl Primary {
         self.session.rows(text).await.map_err(|error| self.server.failed(&error))
     }
 
-    /// Reads the shutdown signals, and then the position. In this order, the position of a fenced server is final.
+    pub(super) async fn read_signal(&mut self) -> Result<Option<Signal>> {
+        let signal = if self.is_instance { Signal::read(&mut self.session).await } else { Ok(None) };
+        signal.map_err(|error| self.server.failed(&error))
+    }
+
+    /// Returns the signal of a server that is the head of a standby.
+    pub(super) fn as_standby(&self) -> Option<&Signal> {
+        self.signal.as_ref().filter(|signal| signal.is_standby_head && !self.seen.writable)
+    }
+
+    /// Reads the manager's signals, and then the position. In this order, the position of a fenced server is final.
     async fn read(&mut self) -> Result<()> {
+        self.signal = self.read_signal().await?;
         let signals =
             if self.is_instance { self.rows(shutdown::SERVER).await?.concat().concat() } else { String::new() };
         self.seen = self.session.position().await.map_err(|error| self.server.failed(&error))?;
@@ -91,10 +105,10 @@ impl Primary {
         Ok(())
     }
 
-    /// Fails unless the server is writable, so that its `gtid_executed` is confirmed, or is fenced for a cluster
-    /// shutdown.
+    /// Fails unless the server is writable, so that its `gtid_executed` is confirmed, is fenced for a cluster
+    /// shutdown, or is the head of a standby.
     pub(super) fn require_confirmed(&self) -> Result<()> {
-        match self.seen.writable || self.shutdown == Shutdown::Fenced {
+        match self.seen.writable || self.shutdown == Shutdown::Fenced || self.as_standby().is_some() {
             true => Ok(()),
             false => Err(Kind::SourceUnavailable.error(format!("the primary {} is not writable", self.server.0.donor))),
         }

@@ -13,7 +13,7 @@ use super::{
     primary::{Primary, Shutdown},
 };
 use crate::{
-    Result, locate,
+    Kind, Result, locate,
     protocol::{Assignment, Server},
     repository::Repository,
     shutdown,
@@ -24,6 +24,8 @@ const GAP_DELAY: Duration = Duration::from_secs(60);
 /// Maximum time by which the primary's clock is accepted to be ahead of the archiver's. The end time of the archive
 /// never decreases, so one wrong reading would make future times seem restorable.
 const AHEAD_MAX: SignedDuration = SignedDuration::from_mins(1);
+/// Time for which a new head of a standby may catch up with the archive, before the difference counts as lost.
+const CATCH_UP: Duration = Duration::from_secs(20);
 /// Interval at which the session is checked between two rounds.
 const PING: Duration = Duration::from_secs(1);
 
@@ -42,12 +44,14 @@ pub(super) struct Rounds<'a> {
     unlogged: Option<Watch>,
     /// Time since which no responding server has had the next transactions in its binary log.
     missing_since: Option<Instant>,
+    /// Time since which the head of a standby lacks archived transactions.
+    behind_since: Option<Instant>,
 }
 
 impl<'a> Rounds<'a> {
     pub(super) fn new(archiver: &'a Archiver, repository: &'a Repository) -> Self {
-        let (log, named, primary, stream, stopping, unlogged, missing_since) = Default::default();
-        Self { archiver, repository, log, named, primary, stream, stopping, unlogged, missing_since }
+        let (log, named, primary, stream, stopping, unlogged, missing_since, behind_since) = Default::default();
+        Self { archiver, repository, log, named, primary, stream, stopping, unlogged, missing_since, behind_since }
     }
 
     /// Checks whether the primary was shutting down when it last responded.
@@ -55,13 +59,18 @@ impl<'a> Rounds<'a> {
         self.stopping
     }
 
-    /// Waits until `time`, or until the primary ends the session, as it does when it is fenced.
+    /// Waits until `time`, until the primary ends the session, as it does when it is fenced, or until the cluster has a
+    /// new state for the other side of `spec.standby`.
     pub(super) async fn pause_until(&mut self, time: Instant) {
         while Instant::now() + PING < time {
             sleep_until(Instant::now() + PING).await;
             if let Some(mut primary) = self.primary.take() {
-                let Ok(_) = primary.rows("DO 0").await else { return };
+                let (Ok(_), Ok(signal)) = (primary.rows("DO 0").await, primary.read_signal().await) else { return };
+                let changed = signal.as_ref().map(|it| &it.side) != primary.signal.as_ref().map(|it| &it.side);
                 self.primary = Some(primary);
+                if changed {
+                    return;
+                }
             }
         }
         sleep_until(time).await;
@@ -77,6 +86,11 @@ impl<'a> Rounds<'a> {
         };
         let (archiver, repository, log) = (self.archiver, self.repository, self.log.insert(log));
         let seen = primary.seen.clone();
+        let behind = primary.as_standby().is_some() && !log.lost(&seen.executed).is_empty();
+        self.behind_since = behind.then(|| self.behind_since.unwrap_or_else(Instant::now));
+        if self.behind_since.is_some_and(|since| since.elapsed() < CATCH_UP) {
+            return Err(Kind::SourceUnavailable.error("the head of the standby has not caught up with the archive"));
+        }
         log.checkpoint.interval_ms = Some(assignment.interval_ms);
         let now = Timestamp::from_microsecond(seen.now_us).unwrap_or_default();
         log.enter(assignment.sources.epoch, now, &seen.executed);
@@ -102,7 +116,14 @@ impl<'a> Rounds<'a> {
         self.missing_since = None;
         copy.store_if_broken().await?;
         self.stream = copy.up_to(&server, stream, &seen.executed).await?;
-        copy.log.position.until = copy.log.position.until.max(now);
+        // A standby has the source's commits only up to an earlier time.
+        let current =
+            copy.primary.as_standby().map(|it| Timestamp::from_microsecond(it.current_us.unwrap_or_default()));
+        copy.log.position.until =
+            copy.log.position.until.max(current.map_or(now, |it| it.unwrap_or_default().min(now)));
+        if let Some(signal) = &copy.primary.signal {
+            copy.log.checkpoint.side = Some(signal.side.clone());
+        }
         copy.log.checkpoint.sealed = copy.primary.shutdown == Shutdown::Fenced;
         copy.store().await?;
         if primary.shutdown == Shutdown::Fenced {

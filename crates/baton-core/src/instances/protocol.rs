@@ -121,6 +121,9 @@ pub struct Report {
     /// Risks that only a user can remove.
     #[doc(hidden)]
     pub warnings: Vec<String>,
+    /// The state of the cluster's source. `None` if the manager does not support standbys.
+    #[doc(hidden)]
+    pub standby: Option<Box<crate::standby::report::Report>>,
 }
 
 /// Something that a manager has noticed or done, which the operator publishes as an Event.
@@ -246,6 +249,9 @@ pub enum AccountRole {
     Replication,
     /// The account for a database administrator. It has no privilege that bypasses or lifts a fence.
     Administrator,
+    /// The account with which the other side of `spec.standby` clones and replicates.
+    #[doc(hidden)]
+    Standby,
 }
 
 /// A generated account. Its host is `%`.

@@ -65,6 +65,10 @@ pub struct InstancePolicy {
     pub asynchronous: bool,
     /// User name of the generated replication account, which changes when passwords are rotated.
     pub replication_user: Option<String>,
+    /// Set while the cluster is a standby, or is changing sides.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<crate::standby::topology::Mode>,
 }
 
 impl InstancePolicy {

@@ -234,7 +234,8 @@ impl<W: ClusterPorts> Cluster<W> {
     /// Advances the running recovery. If none is running, updates the known primary from the replication topology.
     pub(super) fn advance_recovery(&mut self) {
         let Some(runner) = self.recovery.runner_mut() else {
-            self.snapshot.follow(decide::primary(&self.snapshot, &self.history));
+            let head = self.desired.policy.head().cloned();
+            self.snapshot.follow(head.or_else(|| decide::primary(&self.snapshot, &self.history)));
             return self.snapshot.excuse_new_servers();
         };
         runner.admit_late_replicas(&self.snapshot);

@@ -9,6 +9,7 @@ use baton_core::{
     diagnose::discovery::{self, FORGET_MS},
     failover::{cooldown::Past, recovery::Recovery},
     model::{id::ServerAddr, observation::ProbeResult, pods, snapshot::ServerState},
+    standby::topology::Mode,
 };
 
 impl<W: ClusterPorts> Cluster<W> {
@@ -20,6 +21,10 @@ impl<W: ClusterPorts> Cluster<W> {
             self.restore_workload();
         }
         self.snapshot.ledger.renew(self.desired.semi_sync.clone());
+        if matches!(self.desired.policy.instances.standby, Some(Mode::Standby(_))) {
+            // A standby has no semi-sync membership, whatever this process wrote before the demotion.
+            self.snapshot.ledger.written = None;
+        }
         self.adopt_semi_sync_replicas();
         if !self.recovery.is_running() && (self.snapshot.primary.is_none() || self.desired.epoch > known) {
             let recorded = recorded_primary(&self.desired, self.history.last.as_ref());

@@ -21,7 +21,7 @@ impl ProbeResult {
             }
             Some(channel)
         };
-        self.rows(Part::Channels).iter().filter(|row| !definition::is_source_test(row)).map(channel).collect()
+        self.rows(Part::Channels).iter().filter(|row| !definition::is_hidden(row)).map(channel).collect()
     }
 
     pub(super) fn source_test(&self) -> Option<SourceTest> {

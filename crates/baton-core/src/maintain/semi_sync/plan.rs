@@ -106,7 +106,10 @@ fn substitutes(cx: &Context<'_>) -> Option<Membership> {
 /// A membership lets the primary become writable while some servers do not respond. Nothing is known about earlier
 /// semi-sync replicas here, so all servers must respond now, and none may have a transaction that the primary lacks.
 fn first_membership(cx: &Context<'_>) -> Option<Membership> {
-    let covered = |state: &ServerState| state.answering().is_some_and(|seen| cx.seen.executed.contains(&seen.total()));
+    // A standby has confirmed no commit, so its promotion need not wait for a server that is down.
+    let promoted = cx.policy.head() == Some(cx.primary);
+    let covered =
+        |state: &ServerState| state.answering().map_or(promoted, |seen| cx.seen.executed.contains(&seen.total()));
     let first =
         cx.policy.is_instance(cx.primary) && cx.snapshot.ledger.newest().is_none() && cx.seen.channels.is_empty();
     if !first || !cx.snapshot.servers.values().all(covered) {

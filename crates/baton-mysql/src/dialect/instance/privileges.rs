@@ -22,6 +22,9 @@ pub const OPERATIONS: &str = "RELOAD, BACKUP_ADMIN, SERVICE_CONNECTION_ADMIN";
 /// The replication account's privileges. `SYSTEM_USER` keeps the administrator from altering the account.
 pub const REPLICATION: &str = "REPLICATION SLAVE, REPLICATION CLIENT, SYSTEM_USER";
 
+/// The privileges with which the other side of a standby clones, replicates and reads this side's state.
+const STANDBY: &str = "REPLICATION SLAVE, REPLICATION CLIENT, BACKUP_ADMIN, SELECT, SYSTEM_USER";
+
 /// An account's global privileges, each with whether the account has `GRANT OPTION` for it.
 pub type Held = BTreeMap<String, bool>;
 
@@ -54,6 +57,7 @@ impl Privileges {
                 (if complete { String::new() } else { "ALL".to_owned() }, String::new(), String::new())
             }
             AccountRole::Replication => (String::new(), select(&[REPLICATION], &missing), String::new()),
+            AccountRole::Standby => (String::new(), select(&[STANDBY], &missing), String::new()),
             AccountRole::Administrator => (
                 select(&[DATA, reload], &not_grantable),
                 select(&[OVERSIGHT], &missing),
@@ -74,6 +78,7 @@ pub fn grant_all(name: &str, role: AccountRole) -> Option<String> {
     match role {
         AccountRole::Operator => Some(format!("GRANT ALL ON *.* TO {name} WITH GRANT OPTION")),
         AccountRole::Replication => Some(format!("GRANT {REPLICATION} ON *.* TO {name}")),
+        AccountRole::Standby => Some(format!("GRANT {STANDBY} ON *.* TO {name}")),
         AccountRole::Administrator => None,
     }
 }

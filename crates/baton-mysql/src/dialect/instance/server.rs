@@ -8,7 +8,7 @@ pub const ROLE: &str = "SELECT @@global.read_only, @@global.offline_mode, \
     JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) \
     WHERE c.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON'), \
     EXISTS (SELECT 1 FROM performance_schema.replication_connection_configuration \
-    WHERE CHANNEL_NAME <> 'baton_source_test'), \
+    WHERE CHANNEL_NAME NOT IN ('baton_source_test', 'baton_standby')), \
     EXISTS (SELECT 1 FROM performance_schema.threads JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
     WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND VARIABLE_NAME IN ('slave_uuid', 'replica_uuid'))";
 

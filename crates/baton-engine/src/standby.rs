@@ -1,0 +1,76 @@
+//! Restricts the decision for a cluster that is a standby or is becoming one, so that it makes no server writable.
+
+use crate::{
+    decide::{Decision, Next},
+    facts::Facts,
+    repair_plan::RepairPlan,
+};
+use baton_core::{
+    diagnose::analysis::{Analysis, Code},
+    failover::request::Answer,
+    model::{policy::Policy, snapshot::Snapshot},
+    report::{
+        readiness::Readiness,
+        status::{ClusterView, ConditionValue, Writer},
+    },
+    standby::{
+        head,
+        topology::{self, Mode},
+    },
+};
+
+/// The reason of the conditions that do not apply to a standby.
+const STANDBY: &str = "Standby";
+const REFUSAL: &str =
+    "the cluster is a standby; Baton moves its head by itself, and `kubectl baton promote` makes it writable";
+
+/// Checks whether an analysis is meaningful. Most assume a primary that confirms commits.
+pub(crate) fn applies(analysis: &Analysis, snapshot: &Snapshot, policy: &Policy) -> bool {
+    let server = snapshot.servers.get(&analysis.server).and_then(|state| Some((state, state.last.as_ref()?)));
+    match analysis.code {
+        Code::ErrantTransactions => server.is_some_and(|(state, seen)| head::has_own_writes(state, seen)),
+        _ => policy.instances.standby == Some(Mode::Demoting) && analysis.calls_for_failover(),
+    }
+}
+
+/// Replaces the actions of a decision, and the parts of its view that assume a writable primary.
+pub(crate) fn restrict(mut decision: Decision, snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
+    let policy = &facts.desired.policy;
+    // A recovery that began before the demotion runs to its end. Its primary is fenced afterward.
+    let recovers = facts.recovering.is_some() || facts.history.unfinished.is_some();
+    if recovers || matches!(decision.next, Next::Failover(_)) {
+        return decision;
+    }
+    let duties = topology::due(snapshot, policy);
+    decision.calm = duties.is_empty() && facts.request.is_none();
+    decision.next = match facts.request {
+        Some(_) if duties.is_empty() => Next::Answer(Answer::Refuse(REFUSAL.to_owned())),
+        _ => Next::Duties(duties),
+    };
+    (decision.record, decision.put_off, decision.outlook) = (None, None, RepairPlan::default());
+    describe(&mut decision.view, snapshot, facts);
+    decision
+}
+
+fn describe(view: &mut ClusterView, snapshot: &Snapshot, facts: &Facts<'_>) {
+    let responds = |addr| snapshot.servers.get(addr).is_some_and(|state| state.answering().is_some());
+    let head = snapshot.primary.as_ref().filter(|addr| responds(addr));
+    let others =
+        snapshot.servers.keys().filter(|addr| snapshot.primary.as_ref() != Some(addr) && responds(addr)).count();
+    view.writer = snapshot.primary.clone().map(|server| Writer { server, epoch: facts.epoch, sure: head.is_some() });
+    if view.writable.value != Some(true) {
+        view.writable = ConditionValue::new(Some(false), STANDBY, "the cluster is a standby, and serves only reads");
+    }
+    view.durable = ConditionValue::new(None, STANDBY, "a standby confirms no commits");
+    view.ready = match head {
+        Some(head) => ConditionValue::new(Some(true), STANDBY, format!("{head} serves reads; see StandbyReady")),
+        None => ConditionValue::new(Some(false), STANDBY, "the head of the standby does not respond"),
+    };
+    let (ready, reason, message) = match others {
+        0 => (false, "NoCandidate", "no other instance can follow the source"),
+        _ => (true, STANDBY, "another instance can follow the source"),
+    };
+    let (message, lost, would_promote, candidates) = (message.to_owned(), None, None, Vec::new());
+    view.readiness = Readiness { ready, reason, message, lost, would_promote, candidates };
+    (view.held_back, view.expected_failover_s) = (None, None);
+}

@@ -1,0 +1,203 @@
+//! Implements `spec.standby` and `spec.import` in the operator. Each reconciliation takes one step of
+//! [`Side::next`], writes it to `status.standby`, and only then tells the instance managers. The engine reads the status.
+
+mod condition;
+mod facts;
+pub(super) mod planner;
+pub(super) mod pods;
+mod recopy;
+pub(super) mod source;
+pub(crate) mod stored;
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use self::{condition::Gauge, facts::Inputs, recopy::Exporter, source::Routes};
+use super::{
+    engine_view::EngineView,
+    spec::Cluster,
+    steps::{Executor, Failure},
+};
+use crate::{
+    api::{
+        MysqlClusterStatus,
+        mysql_cluster::standby::{STANDBY_READY, StandbyStatus},
+    },
+    backup::standby::{COPY, ORDER, Order},
+    controllers::shared::Shared,
+    core::{
+        instances::{
+            plan::{Plan, Step},
+            protocol,
+            state::{Instance, State},
+        },
+        standby::side::{Phase, Side},
+    },
+    k8s::conditions,
+    telemetry::event::{
+        Event,
+        standby::{SideChanged, StandbyObserved},
+    },
+};
+
+/// Time to the next reconciliation while the sides change, and otherwise.
+const INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+/// Time after the last step of a change of sides from which the longer interval applies.
+const CHANGE: Duration = Duration::from_secs(120);
+
+/// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
+#[derive(Default)]
+pub(super) struct StandbyController {
+    routes: source::Cache,
+    gauge: Gauge,
+    exporter: Exporter,
+    /// The persisted state, and the time since which it is unchanged.
+    steady_since: Option<(Side, Instant)>,
+}
+
+impl StandbyController {
+    /// Reads the Secrets of the source, unless they have been read recently.
+    pub(super) async fn prepare(&mut self, shared: &Shared, cluster: &Cluster) -> Result<(), Failure> {
+        Box::pin(self.routes.refresh(shared, cluster)).await
+    }
+
+    pub(super) fn routes(&self) -> &Routes {
+        &self.routes.routes
+    }
+
+    /// Takes the next step, and returns the new `status.standby`. Removes the steps from `plan` that a standby does in
+    /// another way.
+    pub(super) fn step(
+        &mut self,
+        cluster: &Cluster,
+        state: &State,
+        view: Option<&EngineView>,
+        plan: &mut Plan,
+    ) -> Option<StandbyStatus> {
+        let inputs = Inputs { cluster, state, view };
+        let Some(side) = inputs.next_side() else {
+            // The first server must not be created before it is known whether it is a copy.
+            plan.steps.retain(|step| cluster.source.is_none() || !matches!(step, Step::Bootstrap(_)));
+            return None;
+        };
+        let mut status = stored::render(&side, cluster);
+        let moved = planner::take_switchover(&side, state, plan);
+        let opens = side.phase == Phase::Primary && cluster.side().is_some_and(|it| it.phase == Phase::Promoting);
+        if opens {
+            status.promoted_in_epoch = Some(cluster.status.epoch.unwrap_or_default());
+        } else if matches!(side.phase, Phase::Standby | Phase::Promoting) {
+            (status.head, status.promoted_in_epoch) = (moved.or_else(|| inputs.choose_head()), None);
+        } else if status.promoted_in_epoch != Some(cluster.status.epoch.unwrap_or_default()) {
+            (status.head, status.promoted_in_epoch) = (None, None);
+        }
+        let compared = inputs.head_report().and_then(|report| report.compared.clone()?.ok());
+        status.compared = status.compared.or(compared);
+        self.exporter.note(&inputs, &mut status);
+        recopy::begin(&inputs, &self.exporter, &mut status);
+        Some(status)
+    }
+
+    /// Adds the state and its condition to the cluster's status.
+    pub(super) fn render(
+        &mut self,
+        inputs: (&Cluster, &State, Option<&EngineView>),
+        mut standby: Option<StandbyStatus>,
+        status: &mut MysqlClusterStatus,
+    ) {
+        let (inputs, now) = (Inputs { cluster: inputs.0, state: inputs.1, view: inputs.2 }, Timestamp::now());
+        match &mut standby {
+            Some(standby) => {
+                let wanted = self.gauge.describe(
+                    &inputs,
+                    (&self.routes.routes, self.exporter.failure()),
+                    status.rollout.as_ref(),
+                    standby,
+                    now,
+                );
+                let generation = inputs.cluster.object.metadata.generation;
+                let rendered = conditions::render(&status.conditions, &[wanted], generation, now).swap_remove(0);
+                match status.conditions.iter_mut().find(|it| it.type_ == STANDBY_READY) {
+                    Some(condition) => *condition = rendered,
+                    None => status.conditions.insert(0, rendered),
+                }
+                // The next promotion chooses semi-sync replicas for its own head.
+                status.semi_sync.take_if(|_| stored::is_read_only(standby));
+            }
+            None => status.conditions.retain(|condition| condition.type_ != STANDBY_READY),
+        }
+        status.standby = standby;
+    }
+
+    /// Tells the managers the persisted state, and reports it. A manager that does not respond gets it the next time.
+    pub(super) async fn execute(&mut self, executor: &Executor<'_>) {
+        let (cluster, state, shared) = (executor.cluster, executor.state, executor.shared);
+        let send = async |instance: &Instance| {
+            let Some(order) = order(executor, instance).filter(|_| shared.leads()) else { return };
+            if let Err(error) = executor.send(instance.number, ORDER, &order).await {
+                tracing::debug!(%error, "failed to send the state of the standby");
+            }
+        };
+        join_all(state.instances.iter().map(send).collect::<Vec<_>>()).await;
+        Box::pin(self.exporter.advance(executor)).await;
+
+        let (side, before) = (cluster.side(), self.steady_since.take());
+        if let (Some(side), Some((before, _))) = (&side, &before)
+            && (side.phase, side.term.number) != (before.phase, before.term.number)
+        {
+            let event = SideChanged { cluster: &cluster.key, before, side };
+            event.emit(&shared.metrics);
+            event.kubernetes().iter().for_each(|event| shared.events.cluster(&cluster.key, &cluster.uid, event));
+        }
+        let problem = cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY && it.status == "False");
+        let (problem, gauge) = (problem.map(|it| it.reason.as_str()), &self.gauge);
+        StandbyObserved {
+            cluster: &cluster.key,
+            side: side.as_ref(),
+            problem,
+            lag_s: gauge.lag_s,
+            missing: gauge.missing,
+        }
+        .emit(&shared.metrics);
+        self.steady_since = side.map(|side| before.filter(|(last, _)| *last == side).unwrap_or((side, Instant::now())));
+    }
+
+    /// Returns the longest time to the next reconciliation.
+    pub(super) fn pause(&self) -> Duration {
+        let Some((side, since)) = &self.steady_since else { return Duration::MAX };
+        let changes =
+            side.wants_primary != (side.phase == Phase::Primary) || side.phase == Phase::Standby && side.holds_term();
+        if changes && since.elapsed() < CHANGE { INTERVALS.0 } else { INTERVALS.1 }
+    }
+}
+
+/// Returns the order for an instance, or `None` if its manager needs none.
+fn order(executor: &Executor<'_>, instance: &Instance) -> Option<Order> {
+    let (cluster, report) = (executor.cluster, instance.report.as_ref()?);
+    let (own, side) = (report.standby.as_ref()?, cluster.side());
+    if cluster.source.is_none() && side.is_none() {
+        let waits = own.stored.is_some() || report.has_data && report.phase == protocol::Phase::Preparing;
+        return waits.then(|| Order { may_start: true, ..Order::default() });
+    }
+    let is_head = match cluster.status.standby.as_ref().filter(|it| stored::is_read_only(it)) {
+        Some(status) => status.head == Some(executor.state.name_of(instance)),
+        None => instance.is_primary(),
+    };
+    // The state in this order is based on that check.
+    let may_start = side.is_some() && (own.checked || executor.state.is_writable());
+    let accounts = executor.accounts.map(super::accounts::Generated::wanted).unwrap_or_default();
+    Some(Order { side, is_head, may_start, accounts, ..executor.routes.order(cluster) })
+}
+
+/// Asks an instance to copy the source, if the cluster is to be a copy. Returns whether it is.
+pub(super) async fn copy(executor: &Executor<'_>, instance: &Instance) -> Result<bool, Failure> {
+    if executor.cluster.side().is_none_or(|side| side.phase != Phase::Copying) {
+        return Ok(false);
+    }
+    if let Some(order) = order(executor, instance).filter(|it| it.repository.is_some() || it.server.is_some()) {
+        executor.send(instance.number, COPY, &order).await?;
+    }
+    Ok(true)
+}

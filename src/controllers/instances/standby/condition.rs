@@ -1,0 +1,232 @@
+//! Derives the condition `StandbyReady`, the lag and the possible loss. Performs no IO.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{
+    facts::Inputs,
+    source::{Routes, Source},
+    stored,
+};
+use crate::{
+    api::{
+        common::Truth,
+        mysql_cluster::{
+            instances::status::RolloutStatus,
+            standby::{STANDBY_READY, StandbyStatus},
+        },
+    },
+    core::{
+        model::gtid::GtidSet,
+        standby::{
+            feed,
+            report::{Obstacle, Reason, Route},
+            side::{Phase, Side},
+        },
+    },
+    k8s::conditions::DesiredCondition,
+};
+
+/// The values of `lagSeconds`. A longer lag is rounded up to whole days.
+const STEPS: [u64; 8] = [2, 20, 60, 300, 1800, 7200, 28_800, 86_400];
+/// Time for which the lag must be lower before the status shows that, and between two writes of `currentUntil`.
+const STEADY: SignedDuration = SignedDuration::from_secs(30);
+/// Time for which the status keeps the last condition while no head reports, as during a change of the head.
+const GRACE: SignedDuration = SignedDuration::from_secs(15);
+
+/// A true condition's reason and message, or the obstacle.
+type Verdict = Result<(&'static str, String), Obstacle>;
+
+/// Follows the lag over time.
+#[derive(Debug, Default)]
+pub(super) struct Gauge {
+    /// The exact lag of a standby, and the number of transactions that it is known to lack.
+    pub(super) lag_s: Option<u64>,
+    pub(super) missing: Option<u64>,
+    /// Time up to which a head had every commit of the source.
+    current: Option<Timestamp>,
+    /// Last time at which the lag needed the step in the status, and at which `currentUntil` was changed.
+    needed_at: Timestamp,
+    written_at: Timestamp,
+    /// Time since which the head's state is unknown.
+    unknown_since: Option<Timestamp>,
+    /// On the primary side: transactions that the standby lacks, and the time at which this side had them.
+    sent: Option<(Timestamp, GtidSet)>,
+}
+
+impl Gauge {
+    /// Sets the lag and the possible loss in `status`, and returns the condition.
+    pub(super) fn describe(
+        &mut self,
+        inputs: &Inputs<'_>,
+        (routes, export_failure): (&Routes, Option<&String>),
+        rollout: Option<&RolloutStatus>,
+        status: &mut StandbyStatus,
+        now: Timestamp,
+    ) -> DesiredCondition {
+        let side = stored::side(status, inputs.cluster);
+        let follows = matches!(side.phase, Phase::Standby | Phase::Promoting);
+        self.measure(inputs, follows, status, now);
+        let verdict = match (&inputs.cluster.source, side.phase) {
+            (None, _) => {
+                Err(unavailable("the volumes belong to a standby; add spec.standby, and promote it if need be"))
+            }
+            (Some(Source::Import(_)), Phase::Primary) => {
+                Ok(("Imported", "the import has ended; remove spec.import".to_owned()))
+            }
+            (Some(_), _) if let Some(problem) = &routes.problem => Err(unavailable(problem)),
+            (Some(_), Phase::Copying) => Err(copying(rollout)),
+            (Some(_), Phase::Demoting) => Err(demoting(inputs)),
+            (Some(spec), Phase::Primary) => self.of_primary(inputs, spec, &side, now),
+            (Some(spec), _) => self.of_standby(inputs, spec, &side, status),
+        };
+        let before = inputs.cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY);
+        let is_unknown = inputs.head_report().is_none_or(|it| it.obstacle.is_none() && it.current_us.is_none());
+        self.unknown_since = (side.phase == Phase::Standby && is_unknown).then(|| self.unknown_since.unwrap_or(now));
+        let is_brief = self.unknown_since.is_some_and(|since| now.duration_since(since) < GRACE);
+        if let Some(before) = before.filter(|it| is_brief && it.reason == "Following" && !side.wants_primary) {
+            return DesiredCondition::new(STANDBY_READY, Truth::True, &before.reason, &before.message);
+        }
+        self.show(inputs, &side, verdict.is_ok(), status, now);
+        match verdict {
+            Ok((reason, message)) => DesiredCondition::new(STANDBY_READY, Truth::True, reason, &message),
+            Err(Obstacle { reason, mut message }) => {
+                message.extend(export_failure.map(|error| format!("; failed to export them: {error}")));
+                DesiredCondition::new(STANDBY_READY, Truth::False, &reason.to_string(), &message)
+            }
+        }
+    }
+
+    fn measure(&mut self, inputs: &Inputs<'_>, follows: bool, status: &StandbyStatus, now: Timestamp) {
+        let report = inputs.head_report().filter(|_| follows);
+        let reported = report.and_then(|it| Timestamp::from_microsecond(it.current_us?).ok());
+        let stored = status.current_until.as_ref().map(|time| time.0);
+        self.current = reported.or(self.current).or(stored).filter(|_| follows);
+        self.lag_s = self.current.map(|time| now.duration_since(time).as_secs().try_into().unwrap_or_default());
+        self.missing = report.and_then(|it| Some(it.source.as_ref()?.gtids.subtract(&it.executed).count()));
+    }
+
+    fn show(&mut self, inputs: &Inputs<'_>, side: &Side, is_ready: bool, status: &mut StandbyStatus, now: Timestamp) {
+        let report = inputs.head_report().filter(|_| matches!(side.phase, Phase::Standby | Phase::Promoting));
+        status.route = report.and_then(|it| it.route).map(|route| format!("{route:?}"));
+        let step =
+            self.lag_s.map(|lag| STEPS.into_iter().find(|step| lag < *step).unwrap_or((lag / 86_400 + 1) * 86_400));
+        if step.is_none() || step >= status.lag_seconds || now.duration_since(self.needed_at) >= STEADY {
+            (status.lag_seconds, self.needed_at) = (step, now);
+        }
+        let until =
+            self.current.filter(|_| !is_ready).and_then(|time| Timestamp::from_second(time.as_second()).ok()).map(Time);
+        let is_due = until.is_none() || status.current_until.is_none() || now.duration_since(self.written_at) >= STEADY;
+        if is_due && until != status.current_until {
+            (status.current_until, self.written_at) = (until, now);
+        }
+        let has_all = side.holds_term() && report.is_some_and(|it| side.term.gtids.as_ref() == Some(&it.executed));
+        status.would_lose = match (&status.current_until, status.lag_seconds) {
+            _ if !matches!(side.phase, Phase::Standby | Phase::Promoting) => None,
+            _ if has_all => Some("nothing".to_owned()),
+            (Some(time), _) => Some(format!("at most the source's commits after {}", time.0)),
+            (None, Some(lag)) => Some(format!("at most the source's commits of the last {lag} s")),
+            (None, None) => {
+                Some("unknown, because this side has not caught up with the source since its start".to_owned())
+            }
+        };
+    }
+
+    fn of_primary(&mut self, inputs: &Inputs<'_>, spec: &Source, side: &Side, now: Timestamp) -> Verdict {
+        let peer = peer(inputs)?;
+        if matches!(peer.phase, Phase::Primary | Phase::Demoting) && peer.holds_term() {
+            let advice = match peer.term.number < side.term.number {
+                true => "the other side has not stopped its writes; it does when it can read this side",
+                false => "both sides are writable; set role Standby on the side whose writes may be given up",
+            };
+            return Err(Reason::BothPrimary.because(advice));
+        }
+        let (source, executed) = (inputs.source(), inputs.head_report().map(|it| it.executed.clone()));
+        self.sent.take_if(|(_, gtids)| source.is_some_and(|it| it.gtids.contains(gtids)));
+        self.sent = self.sent.take().or(executed.map(|gtids| (now, gtids)));
+        let until = source.and_then(|it| Timestamp::from_microsecond(it.until_us).ok());
+        let oldest = until.into_iter().chain(self.sent.as_ref().map(|it| it.0)).min().unwrap_or(now);
+        match now.duration_since(oldest).as_secs() > spec.max_lag_s().try_into().unwrap_or(i64::MAX) {
+            true => Err(Reason::Lagging.because("the other side is more than maxLag behind; check its StandbyReady")),
+            false => Ok(("Primary", "this side is the primary, and the other side follows it".to_owned())),
+        }
+    }
+
+    fn of_standby(&self, inputs: &Inputs<'_>, spec: &Source, side: &Side, status: &StandbyStatus) -> Verdict {
+        let report =
+            inputs.head_report().ok_or_else(|| unavailable("no instance follows the source; see status.instances"))?;
+        let accept = match spec {
+            Source::Import(_) => "set spec.import.acceptDataLoss".to_owned(),
+            Source::Standby(..) => format!("set spec.standby.acceptDataLoss to {}", side.term.number),
+        };
+        if let Some(Obstacle { reason, message }) = &report.obstacle {
+            let hint = side.wants_primary.then(|| format!("; to promote this side as it is, {accept}"));
+            return Err(reason.because(message.clone() + &hint.unwrap_or_default()));
+        }
+        let extra = side.term.gtids.as_ref().filter(|_| side.holds_term()).map(|all| report.executed.subtract(all));
+        let peer = inputs.source().and_then(|source| source.side.as_ref());
+        let is_idle = side.holds_term() || peer.is_some_and(|peer| peer.holds_term() && peer.phase == Phase::Standby);
+        let route = report.route.map_or("", |route| match route {
+            Route::Repository => " from its repository",
+            Route::Replication => " by replication",
+        });
+        let warning = report.source_failure.as_ref().map(|failure| format!("; warning: {failure}")).unwrap_or_default();
+        Err(match () {
+            () if let Some(extra) = extra.filter(|extra| !extra.is_empty()) => feed::diverged(&extra),
+            () if let Some(Err(differences)) = &report.compared => Reason::DataDiffers.because(differences),
+            () if spec.is_import() && status.compared.is_none() => {
+                Reason::Comparing.because("the data is compared with the source once it has caught up")
+            }
+            () if spec.is_import() && side.wants_primary && !report.finished => Reason::SourceWritable
+                .because("the promotion waits until the source has read_only on, and all of its transactions have arrived"),
+            () if side.phase == Phase::Promoting => Reason::ChangingSides.because("applying the source's last transactions"),
+            () if side.wants_primary => Reason::SourceWritable.because(format!(
+                "the other side is the primary; set role Standby there, or here if that is intended; if it is lost, {accept}"
+            )),
+            () if is_idle => Reason::BothStandby.because("neither side accepts writes; set role Primary on one of them"),
+            () if report.current_us.is_none() => Reason::Lagging.because("the head is catching up with the source"),
+            () if self.lag_s > Some(spec.max_lag_s()) => {
+                Reason::Lagging.because("the lag exceeds maxLag; check the source's condition Archiving, and this side's load")
+            }
+            () => return Ok(("Following", format!("following the source{route}{warning}"))),
+        })
+    }
+}
+
+fn unavailable(message: &str) -> Obstacle {
+    Reason::SourceUnavailable.because(message)
+}
+
+fn copying(rollout: Option<&RolloutStatus>) -> Obstacle {
+    let problem = rollout.and_then(|it| it.problem.as_ref());
+    Reason::Copying.because(problem.map_or("copying the source; see status.rollout.progress", |it| &it.message))
+}
+
+fn demoting(inputs: &Inputs<'_>) -> Obstacle {
+    match (peer(inputs), inputs.fenced()) {
+        (Err(Obstacle { reason, message }), _) => {
+            reason.because(format!("writes are stopped, but cannot be passed on: {message}; role Primary resumes them"))
+        }
+        (_, Err(why)) => Reason::ChangingSides.because(format!("stopping the writes: {why}")),
+        (_, Ok(_)) => Reason::ChangingSides.because("stopping the writes"),
+    }
+}
+
+/// Returns the state of the other side, or the reason why it is not known.
+fn peer<'a>(inputs: &Inputs<'a>) -> Result<&'a Side, Obstacle> {
+    let Some(source) = inputs.source() else {
+        let failure =
+            inputs.head_report().into_iter().chain(inputs.reports()).find_map(|it| it.source_failure.as_deref());
+        let outdated =
+            "no instance has read the other side; if the pods predate spec.standby, delete that of a replica";
+        return Err(unavailable(failure.unwrap_or(outdated)));
+    };
+    if !inputs.is_related(source) {
+        return Err(feed::wrong_source());
+    }
+    let side = source.side.as_ref().ok_or_else(|| unavailable("the other side has no spec.standby"))?;
+    match inputs.cluster.status.standby.as_ref().is_some_and(|own| own.id == side.id) {
+        true => Err(Reason::WrongSource.because("the source is this cluster itself; name the other side in the spec")),
+        false => Ok(side),
+    }
+}

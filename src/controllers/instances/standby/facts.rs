@@ -1,0 +1,166 @@
+//! Collects the facts for [`Side::next`] and for the choice of the head. Performs no IO.
+
+use super::{
+    super::{engine_view::EngineView, spec::Cluster},
+    stored,
+};
+use crate::{
+    backup::standby::event_hash,
+    controllers::cluster::status::is_finished,
+    core::{
+        instances::state::{Instance, Membership, State},
+        model::{gtid::GtidSet, id::ServerAddr},
+        standby::{
+            feed::is_related,
+            head,
+            report::{Report, Source},
+            side::{Facts, Phase, Side},
+            topology,
+        },
+    },
+};
+
+/// The observations of one reconciliation.
+#[derive(Clone, Copy)]
+pub(super) struct Inputs<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) state: &'a State,
+    pub(super) view: Option<&'a EngineView>,
+}
+
+fn report(instance: &Instance) -> Option<&Report> {
+    instance.report.as_ref()?.standby.as_deref()
+}
+
+fn address(instance: &Instance) -> Option<&ServerAddr> {
+    instance.pod.as_ref()?.address.as_ref()
+}
+
+impl<'a> Inputs<'a> {
+    pub(super) fn reports(&self) -> impl Iterator<Item = &'a Report> + use<'a> {
+        self.state.instances.iter().filter_map(report)
+    }
+
+    /// Returns the head of a standby, or else the primary.
+    pub(super) fn head(&self) -> Option<&'a Instance> {
+        match self.cluster.status.standby.as_ref().and_then(|status| status.head.as_ref()) {
+            Some(name) => self.state.instances.iter().find(|instance| self.state.name_of(instance) == *name),
+            None => self.state.primary_instance(),
+        }
+    }
+
+    pub(super) fn head_report(&self) -> Option<&'a Report> {
+        self.head().and_then(report)
+    }
+
+    /// Returns the source with the highest term. Of several, the head's reading is the most recent.
+    pub(super) fn source(&self) -> Option<&'a Source> {
+        let head = self.head_report();
+        let all = self.reports().chain(head).filter_map(|report| report.source.as_ref());
+        let term = |source: &Source| source.side.as_ref().map(|side| side.term.number);
+        // The other instances read the source rarely, so they cannot show that it is available.
+        let known = self.cluster.status.standby.as_ref().map(|status| status.term);
+        let stale = head.is_some_and(|head| head.checked && head.source.is_none());
+        all.max_by_key(|source| term(source)).filter(|source| !stale || term(source) > known)
+    }
+
+    fn has_data(&self) -> bool {
+        self.state.instances.iter().any(Instance::had_data)
+    }
+
+    /// Checks whether a source has this cluster's data. A mistyped source must not make a primary stop.
+    pub(super) fn is_related(&self, source: &Source) -> bool {
+        let own = self.reports().fold(GtidSet::default(), |all, report| all.union(&report.executed));
+        !self.has_data() || !own.is_empty() && is_related(&own, &source.gtids)
+    }
+
+    /// Returns the next state, or `None` if the cluster has no source or its role cannot be determined yet.
+    pub(super) fn next_side(&self) -> Option<Side> {
+        let (spec, known) = (self.cluster.source.as_ref(), self.cluster.side());
+        let on_volumes = self.reports().filter_map(|report| report.stored.as_ref()).max_by_key(|it| it.term.number);
+        let newer = on_volumes.filter(|it| known.as_ref().is_none_or(|known| it.term.number > known.term.number));
+        let known = newer.cloned().or(known);
+        // Without a source in the spec, a standby stays one.
+        let Some(spec) = spec else { return known.filter(|side| side.phase != Phase::Primary) };
+        let source = self.source().filter(|_| !spec.is_import());
+        let mut facts = Facts {
+            wants_primary: spec.wants_primary(known.as_ref().map_or(Phase::Copying, |side| side.phase)),
+            peer: source.filter(|source| self.is_related(source)).and_then(|source| source.side.as_ref()),
+            has_data: self.has_data(),
+            ..Facts::default()
+        };
+        let Some(side) = known else {
+            let is_running = self.view.is_some();
+            let is_clear = is_running || !facts.has_data && (!facts.wants_primary || spec.is_import());
+            let first = Side::first(&self.cluster.uid, &facts, source.is_some() || spec.is_import(), is_running);
+            return (is_clear || self.reports().any(|report| report.checked))
+                .then(|| self.with_events(first.next(&facts)));
+        };
+        facts.peer.take_if(|peer| peer.id == side.id);
+        (facts.accepted_loss, facts.fenced, facts.finished) =
+            (spec.accepted_loss(&side), self.fenced().ok(), self.finished(&side));
+        Some(self.with_events(side.next(&facts)))
+    }
+
+    /// Adds the scheduled events of a writable primary.
+    fn with_events(&self, side: Side) -> Side {
+        let probed = self.view.and_then(EngineView::primary).map(|(_, seen)| seen);
+        let seen =
+            probed.filter(|seen| side.phase == Phase::Primary && seen.settings.writable() && !seen.setup.pending);
+        let Some(events) = seen.map(|seen| &seen.setup.events) else { return side };
+        // After a failover, the events are disabled until the engine has restored them.
+        let mut hashes = Vec::from_iter(events.enabled.iter().map(|it| event_hash(&it.schema, &it.name)));
+        let waiting = events.replica_side_disabled.iter().map(|it| event_hash(&it.schema, &it.name));
+        hashes.extend(waiting.filter(|hash| side.events.as_ref().is_some_and(|known| known.contains(hash))));
+        Side { events: Some(hashes.into_iter().collect()), ..side }
+    }
+
+    /// Returns the engine's view if it reflects the persisted state, and no recovery can still make a server writable.
+    fn settled_view(&self) -> Option<&'a EngineView> {
+        let status = &self.cluster.status;
+        let epoch = |view: &EngineView| view.state.view.as_ref().and_then(|it| i64::try_from(it.epoch.0).ok());
+        let current = |view: &&EngineView| {
+            view.state.policy.instances.standby == stored::mode(status)
+                && epoch(view) >= status.epoch
+                && !view.is_recovering()
+        };
+        self.view.filter(current)
+    }
+
+    /// Returns the final transactions of a demoted primary, or the reason why they are not known yet.
+    pub(super) fn fenced(&self) -> Result<GtidSet, String> {
+        let view = self.settled_view().filter(|_| self.cluster.status.last_failover.as_ref().is_none_or(is_finished));
+        let state = &view.ok_or("a recovery is running, or the servers have not been probed")?.state;
+        topology::final_set(&state.snapshot, &state.policy)
+    }
+
+    /// Returns the transactions of a head that can be made writable.
+    fn finished(&self, side: &Side) -> Option<GtidSet> {
+        let report =
+            self.head_report().filter(|it| it.finished && it.stored.as_ref().is_some_and(|it| it.term == side.term))?;
+        let view = self.settled_view()?;
+        let (head, _) = view.primary().filter(|(addr, _)| self.head().and_then(address) == Some(addr))?;
+        let others = view.state.snapshot.servers.iter().filter(|(addr, _)| *addr != head);
+        let totals = Vec::from_iter(others.filter_map(|(_, state)| Some(state.answering()?.total())));
+        // The head may fail at any moment. The source's last commits must be as safe then as this cluster's own.
+        let copies = totals.iter().filter(|total| total.contains(&report.executed)).count();
+        let acks = view.state.policy.semi_sync.map_or(0, |spec| spec.acks as usize).min(totals.len());
+        let in_line = totals.iter().all(|total| report.executed.contains(total)) && copies >= acks;
+        in_line.then(|| report.executed.clone())
+    }
+
+    /// Returns the name of the instance that must be the head.
+    pub(super) fn choose_head(&self) -> Option<String> {
+        let (state, current) = (self.state, self.head());
+        let eligible = |it: &&Instance| {
+            it.record.membership == Membership::Member
+                && it.pod.as_ref().is_some_and(|pod| !pod.deleting)
+                && !it.is_exempt()
+        };
+        let addresses = Vec::from_iter(state.instances.iter().filter(eligible).filter_map(address));
+        let view = self.view.filter(|_| current.is_none() || !state.spec.paused && !state.spec.stopped);
+        let chosen = view.and_then(|view| head::choose(&view.state.snapshot, current.and_then(address), &addresses));
+        let chosen = state.instances.iter().find(|instance| chosen.is_some() && address(instance) == chosen);
+        chosen.or(current).map(|instance| state.name_of(instance))
+    }
+}

@@ -1,0 +1,100 @@
+//! The replication channel through which the head receives from the source.
+
+use std::time::Duration;
+
+use super::super::{files, manager::Manager, replay};
+use crate::{
+    backup::protocol::Server,
+    core::{
+        instances::protocol::CloneRequest,
+        model::gtid::GtidSet,
+        report::printable,
+        standby::report::{Obstacle, Reason},
+    },
+    mysql::{
+        dialect::instance::{
+            offline::REPLAY_ERROR,
+            server::kill,
+            standby::{RESET, STATE, STOP, STOP_RECEIVER, WORKERS, replicate},
+        },
+        local::{self, SqlError},
+    },
+};
+
+/// Time after which the workers of a stopping applier are killed. They can wait a minute for the rest of a transaction.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The state of the channel.
+#[derive(Debug)]
+pub(super) struct State {
+    /// `ON`, `OFF` or `CONNECTING`.
+    receiver: String,
+    pub(super) applies: bool,
+    /// The receiver's last error.
+    pub(super) error: Option<Obstacle>,
+    received: GtidSet,
+}
+
+impl State {
+    /// Returns `None` if the channel does not exist.
+    pub(super) async fn read(manager: &Manager) -> Result<Option<Self>, SqlError> {
+        let Ok([receiver, applier, number, message, received]) = local::first(manager.query(STATE).await?) else {
+            return Ok(None);
+        };
+        // The rest of the message counts the attempts.
+        let message = printable::line(message.split(". This was attempt").next().unwrap_or_default());
+        let failed = || Reason::SourceUnavailable.because(format!("replication failed with error {number}: {message}"));
+        let (error, received) = ((number != "0").then(failed), received.parse().unwrap_or_default());
+        Ok(Some(Self { receiver, applies: applier == "ON", error, received }))
+    }
+
+    pub(super) fn receives(&self) -> bool {
+        self.receiver == "ON"
+    }
+
+    pub(super) fn has_stopped_receiving(&self) -> bool {
+        self.receiver == "OFF"
+    }
+}
+
+/// Starts replication from the source's server.
+pub(super) async fn start(manager: &Manager, login: &CloneRequest, filter: Option<&str>) -> Result<(), SqlError> {
+    let (address, _) = Server(login.clone()).login().map_err(SqlError::other)?;
+    let path = manager.settings.image.run_dir.join("source-ca.crt");
+    let written = login.ca.as_ref().map(|ca| files::write(&path, ca)).transpose();
+    let ca_file = written.map_err(|error| SqlError::other(error.to_string()))?.map(|()| path.to_string_lossy());
+    let statements = replicate(&address, login, ca_file.as_deref(), filter);
+    manager.connect().await?.execute(&statements).await.map_err(|error| error.without(&login.user, &login.password))
+}
+
+/// Stops the receiver, and removes the channel once it has applied all that it received. Returns whether it is gone.
+pub(super) async fn drain(manager: &Manager, state: &State, executed: &GtidSet) -> Result<bool, SqlError> {
+    if !state.has_stopped_receiving() {
+        manager.connect().await?.execute(STOP_RECEIVER).await?;
+        return Ok(false);
+    }
+    let drained = !state.applies || executed.contains(&state.received);
+    if drained { remove(manager).await.map(|()| true) } else { Ok(false) }
+}
+
+/// Removes the channel with the transactions that it has not applied.
+pub(super) async fn remove(manager: &Manager) -> Result<(), SqlError> {
+    if manager.connect().await?.rows_within(STOP, STOP_TIMEOUT).await.is_err() {
+        for id in manager.query(WORKERS).await?.concat() {
+            drop(manager.query(&kill(&id)).await);
+        }
+    }
+    manager.connect().await?.execute(&format!("{STOP}; {RESET}")).await
+}
+
+/// Describes the error at which the applier has stopped. Returns `None` if it was stopped without one.
+pub(super) async fn applier_error(manager: &Manager) -> Result<Option<Obstacle>, SqlError> {
+    let row = local::first(manager.query(REPLAY_ERROR).await?).ok();
+    Ok(row.map(|[number, message, gtid, _]| {
+        let cause = replay::cause(&number, &message);
+        Reason::ApplyFailed.because(format!(
+            "the transaction {gtid} cannot be applied ({cause}); give this cluster the source's options, or start again \
+             with `kubectl baton recopy`"
+        ))
+    }))
+}

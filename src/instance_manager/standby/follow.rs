@@ -1,0 +1,261 @@
+//! Keeps the head of a standby following the source, and ends that for a promotion.
+
+use std::{convert::Infallible, time::Duration};
+
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use super::{
+    super::manager::Manager,
+    archive,
+    channel::{self, State},
+    current, follows, local, pause, phase, report,
+    source::{self, Seen},
+};
+use crate::{
+    backup::standby::Order,
+    core::{
+        instances::protocol::CloneRequest,
+        model::{gtid::GtidSet, version::Version},
+        standby::{
+            feed::{self, Tracker},
+            report::{Obstacle, Reason, Route},
+            side::{Phase, Term},
+        },
+    },
+    mysql::{
+        dialect::instance::standby::LOCAL,
+        local::{OLDEST, SqlError, first},
+    },
+};
+
+/// Time between two rounds on the head, during its promotion, and on the other servers.
+const INTERVALS: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(25), Duration::from_secs(2)];
+/// Time before a failed step is repeated.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// The work of the channel.
+#[derive(Debug)]
+enum Running {
+    /// It replicates with this login.
+    Replication(CloneRequest),
+    /// It applies relay logs from the archive, until the server has this set.
+    Batch(GtidSet),
+}
+
+/// The state of the head between two rounds.
+#[derive(Debug, Default)]
+struct Follower {
+    tracker: Tracker,
+    running: Option<Running>,
+    /// The last failure of a step, and its time.
+    failure: Option<(Instant, Obstacle)>,
+    /// A history, and the sequence number before which the server has all of its segments.
+    applied: (String, u64),
+    promotion: Option<Promotion>,
+}
+
+/// A promotion in progress.
+#[derive(Debug)]
+struct Promotion {
+    term: Term,
+    began: Instant,
+    /// The transactions to wait for.
+    goal: Option<GtidSet>,
+    /// Whether the server has got all that it will get.
+    is_complete: bool,
+}
+
+/// The inputs of one round.
+struct Round<'a> {
+    manager: &'a Manager,
+    order: &'a Order,
+    seen: Seen,
+    executed: GtidSet,
+    state: Option<State>,
+}
+
+impl From<SqlError> for Failure {
+    fn from(error: SqlError) -> Self {
+        Self::Local(error)
+    }
+}
+
+/// The failure of a step.
+enum Failure {
+    /// The server has not executed a statement.
+    Local(SqlError),
+    /// The source cannot be followed.
+    Blocked(Obstacle),
+}
+
+pub(super) async fn run(manager: &Manager) -> Infallible {
+    let (mut orders, mut follower) = (manager.standby.order.subscribe(), Follower::default());
+    loop {
+        let order = current(&mut orders).await;
+        if let Err(error) = Box::pin(follower.round(manager, &order)).await {
+            tracing::warn!(%error, "failed to follow the source; retrying");
+            let obstacle = error.code.map(|_| Reason::ApplyFailed.because(error.message));
+            report(manager, |it| it.obstacle = obstacle.or(it.obstacle.take()));
+            pause(&mut orders, Duration::from_secs(1)).await;
+        }
+        let index = if follows(&order) { usize::from(phase(&order) == Some(Phase::Promoting)) } else { 2 };
+        pause(&mut orders, INTERVALS[index]).await;
+    }
+}
+
+impl Follower {
+    async fn round(&mut self, manager: &Manager, order: &Order) -> Result<(), SqlError> {
+        let (state, [is_free, executed]) = (State::read(manager).await?, first(manager.query(LOCAL).await?)?);
+        let executed: GtidSet = executed.parse().map_err(|error| SqlError::other(format!("{error}")))?;
+        report(manager, |it| it.executed = executed.clone());
+        if phase(order) == Some(Phase::Standby) {
+            let failure = local::keep_accounts(manager, &order.accounts).await.err();
+            manager.warn("standby accounts", failure.filter(|error| error.code.is_some()).map(|error| error.message));
+        }
+        if !follows(order) || is_free != "1" {
+            *self = Self::default();
+            report(manager, |it| (it.route, it.obstacle, it.current_us) = (None, None, None));
+            return if state.is_some() { channel::remove(manager).await } else { Ok(()) };
+        }
+        let round = Round { manager, order, seen: manager.standby.seen.borrow().clone(), executed, state };
+        let extra = self.tracker.observe(&round.executed, &round.seen.offers, Timestamp::now().as_microsecond());
+        report(manager, |it| it.current_us = self.tracker.current_us);
+        if self.is_complete(&round) {
+            return self.finish(&round).await;
+        }
+        let (route, obstacle) = match Box::pin(self.advance(&round, extra)).await {
+            Ok(route) => (route, None),
+            Err(Failure::Blocked(obstacle)) => (None, Some(obstacle)),
+            Err(Failure::Local(error)) => return Err(error),
+        };
+        // A promotion that accepts a loss takes what it can get.
+        let accepts_loss = |it: &&mut Promotion| it.term.gtids.is_none() && it.goal.is_some();
+        if let Some(promotion) = self.promotion.as_mut().filter(accepts_loss) {
+            promotion.is_complete = route.is_none();
+        }
+        if obstacle != report(manager, |it| it.obstacle.clone()) {
+            let reason = obstacle.as_ref().map(|it| it.message.as_str());
+            tracing::info!(follows = obstacle.is_none(), reason, "the state of the source has changed");
+        }
+        report(manager, |it| (it.route, it.obstacle) = (route, obstacle));
+        Ok(())
+    }
+
+    /// Checks whether a promotion has all the transactions that it waits for.
+    fn is_complete(&mut self, round: &Round<'_>) -> bool {
+        let term = round.order.side.as_ref().filter(|side| side.phase == Phase::Promoting).map(|side| &side.term);
+        self.promotion.take_if(|promotion| Some(&promotion.term) != term);
+        let Some(term) = term else { return false };
+        let promotion = self.promotion.get_or_insert_with(|| Promotion {
+            term: term.clone(),
+            began: Instant::now(),
+            goal: term.gtids.clone(),
+            is_complete: false,
+        });
+        if promotion.goal.is_none() && round.seen.is_newer_than(promotion.began) {
+            promotion.goal = Some(round.seen.offers.gtids());
+        }
+        promotion.is_complete |= promotion.goal.as_ref().is_some_and(|goal| round.executed.contains(goal));
+        promotion.is_complete
+    }
+
+    /// Removes the channel and prepares the scheduled events, and then reports that the server can be promoted.
+    async fn finish(&mut self, Round { manager, order, executed, state, .. }: &Round<'_>) -> Result<(), SqlError> {
+        match (state, &self.running) {
+            (Some(state), Some(Running::Batch(goal))) if state.applies && !executed.contains(goal) => return Ok(()),
+            (Some(state), _) => return channel::drain(manager, state, executed).await.map(drop),
+            (None, _) if report(manager, |it| it.finished) => return Ok(()),
+            (None, _) => self.running = None,
+        }
+        if let Some(enabled) = order.side.as_ref().and_then(|side| side.events.as_ref()) {
+            local::set_events(manager, &order.accounts, enabled).await?;
+        }
+        report(manager, |it| (it.finished, it.route, it.obstacle) = (it.stored == order.side, None, None));
+        Ok(())
+    }
+
+    /// Takes the next step, and returns the route in use. `extra` are the transactions that the source lacks.
+    async fn advance(&mut self, round: &Round<'_>, extra: Option<GtidSet>) -> Result<Option<Route>, Failure> {
+        let Round { manager, executed, .. } = round;
+        self.failure.take_if(|(at, _)| at.elapsed() >= RETRY);
+        let version = manager.update(|state| state.report.version.as_ref()?.parse().ok()).unwrap_or(OLDEST);
+        let route = match (extra, &self.failure) {
+            _ if !manager.settings.has_source => {
+                Err(Reason::RestartRequired.because("the pod was created before the cluster had spec.standby"))
+            }
+            (Some(extra), _) => Err(feed::diverged(&extra)),
+            (_, Some((_, failure))) => Err(failure.clone()),
+            _ => round.seen.offers.route(executed, version, round.state.as_ref().is_some_and(State::receives)),
+        };
+        if let Some(state) = &round.state {
+            return self.supervise(round, state, route).await;
+        }
+        self.running = None;
+        let route = route.map_err(Failure::Blocked)?;
+        match (route, &round.order.server) {
+            (Some(Route::Replication), Some(login)) => {
+                channel::start(manager, login, None).await?;
+                self.running = Some(Running::Replication(login.clone()));
+            }
+            (Some(Route::Repository), _) => Box::pin(self.start_batch(round, version)).await?,
+            _ => {}
+        }
+        Ok(route)
+    }
+
+    /// Keeps the channel while it does useful work, and removes it otherwise.
+    async fn supervise(
+        &mut self,
+        Round { manager, order, executed, .. }: &Round<'_>,
+        state: &State,
+        route: Result<Option<Route>, Obstacle>,
+    ) -> Result<Option<Route>, Failure> {
+        let unread = route.as_ref().is_err_and(|it| it.reason == Reason::SourceUnavailable) && self.failure.is_none();
+        let wanted = route == Ok(Some(Route::Replication)) || unread && state.receives();
+        match &self.running {
+            Some(_) if !state.applies => {
+                self.failure = channel::applier_error(manager).await?.map(|error| (Instant::now(), error));
+                channel::remove(manager).await?;
+            }
+            Some(Running::Batch(goal)) if !executed.contains(goal) => return Ok(Some(Route::Repository)),
+            Some(Running::Replication(login)) => {
+                let error = state.error.clone().filter(|_| !state.receives());
+                if wanted && order.server.as_ref() == Some(login) && !state.has_stopped_receiving() {
+                    return error.map_or(Ok(Some(Route::Replication)), |error| Err(Failure::Blocked(error)));
+                }
+                if channel::drain(manager, state, executed).await? && wanted {
+                    self.failure = error.map(|error| (Instant::now(), error));
+                }
+            }
+            _ => channel::remove(manager).await?,
+        }
+        self.failure.clone().map_or(route, |(_, failure)| Err(failure)).map_err(Failure::Blocked)
+    }
+
+    async fn start_batch(&mut self, round: &Round<'_>, version: Version) -> Result<(), Failure> {
+        let (Some(Ok(offer)), Some((history, end))) = (&round.seen.offers.repository, &round.seen.history) else {
+            return Ok(());
+        };
+        if round.executed.contains(&offer.gtids) {
+            self.applied = (history.id.clone(), *end);
+            return Ok(());
+        }
+        let from = if self.applied.0 == history.id { self.applied.1 } else { 0 };
+        let mut readings = round.manager.standby.seen.subscribe();
+        let started = tokio::select! {
+            started = Box::pin(archive::start(round.manager, (history, from), &round.executed, version)) => started,
+            // The store's client retries for a long time, which must not delay a promotion.
+            _ = readings.wait_for(|seen| !matches!(seen.offers.repository, Some(Ok(_)))) => return Ok(()),
+        };
+        let gap = || feed::fell_behind("the source's archive lacks transactions");
+        match started.map_err(source::obstacle).and_then(|goal| goal.ok_or_else(gap)) {
+            Ok(goal) => self.running = Some(Running::Batch(goal)),
+            Err(obstacle) => {
+                (self.failure, self.applied) = (Some((Instant::now(), obstacle.clone())), <_>::default());
+                return Err(Failure::Blocked(obstacle));
+            }
+        }
+        Ok(())
+    }
+}
