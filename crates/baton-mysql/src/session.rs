@@ -134,6 +134,19 @@ impl Session {
         Self::open(addr, options, known, "baton/queries", USER_ROW_MAX, options.connect_ms).await
     }
 
+    /// Connects with MySQL's largest packet size, and returns the driver's connection for streaming rows. The caller
+    /// must set a deadline on every operation.
+    #[doc(hidden)]
+    pub async fn connect_for_streaming(
+        addr: &ServerAddr,
+        options: &Options,
+        known: &ConnectionHints,
+        program: &str,
+    ) -> Result<(Conn, Version), SessionError> {
+        let session = Self::open(addr, options, known, program, 1 << 30, options.connect_ms).await?;
+        Ok((session.conn, session.version))
+    }
+
     async fn open(
         addr: &ServerAddr,
         options: &Options,
