@@ -1,0 +1,86 @@
+//! Creates the accounts and their grants on the target.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    accounts::{Account, filter_grant},
+    catalog::read,
+    connection::{Action, Connection, SLOW},
+    error::{Error, ErrorKind, Result},
+    sql::target as sql,
+    text::{list, split_unquoted},
+};
+
+/// The errors of a grant on a table, a column or a routine that does not exist.
+const NO_OBJECT: &[u16] = &[1049, 1054, 1146, 1305];
+
+fn copied(accounts: &[Account]) -> Vec<&Account> {
+    accounts.iter().filter(|account| account.name.is_copied()).collect()
+}
+
+/// Creates the accounts without privileges, and returns notes for the user.
+pub(super) async fn create(local: &mut Connection, accounts: &[Account]) -> Result<Vec<String>> {
+    let existing = BTreeSet::from_iter(read::list_accounts(local).await?.into_iter().map(|account| account.name));
+    let mut notes = Vec::new();
+    let omitted = Vec::from_iter(
+        accounts.iter().map(|it| &it.name).filter(|it| !it.is_copied() && !it.user.starts_with("mysql.")),
+    );
+    if !omitted.is_empty() {
+        notes.push(format!(
+            "these accounts belong to the provider, MySQL or Baton, and were left out: {}",
+            list(omitted)
+        ));
+    }
+    for account in copied(accounts) {
+        let name = &account.name;
+        if existing.contains(name) {
+            let message = format!("the target must be empty, but has the account {name}");
+            return Err(Error::new(ErrorKind::Precondition, message));
+        }
+        let statement = if account.can_log_in_to(local.version) {
+            account.create_statement()
+        } else {
+            notes.push(format!(
+                "{name} is locked and has a random password, because the target lacks {}",
+                account.plugin
+            ));
+            sql::create_locked_user(name).into_bytes()
+        };
+        let what = format!("create the account {name}");
+        let fix = format!("check that the target has the plugin {} and the settings from the check", account.plugin);
+        local.execute(Action::confidential(&what, SLOW), statement).await.map_err(|error| error.with_fix(&fix))?;
+    }
+    Ok(notes)
+}
+
+/// Grants the privileges and roles, and returns notes for the user. The tables and routines must exist.
+pub(super) async fn grant(local: &mut Connection, accounts: &[Account]) -> Result<Vec<String>> {
+    let known = local.rows(Action::new("list the privileges", SLOW), sql::PRIVILEGES).await?;
+    let known = BTreeSet::from_iter(known.iter().map(|record| record.text(0).to_uppercase()));
+    let mut notes = Vec::new();
+    for account in copied(accounts) {
+        let (name, mut dropped) = (&account.name, Vec::new());
+        let what = format!("grant the privileges of {name}");
+        let action = Action::new(&what, SLOW);
+        for line in &account.grants {
+            let grant = filter_grant(line, &known);
+            dropped.extend(grant.dropped);
+            let Some(statement) = grant.statement else { continue };
+            match local.execute(action, &statement).await {
+                Err(error) if error.is(NO_OBJECT) => {
+                    let granted = split_unquoted(&statement, " TO ").map_or(statement.as_str(), |(granted, _)| granted);
+                    notes.push(format!("{name} did not get {granted}, because the target lacks the object"));
+                }
+                result => drop(result?),
+            }
+        }
+        let roles = Vec::from_iter(account.default_roles.iter().filter(|role| role.is_copied()));
+        if !roles.is_empty() {
+            local.execute(action, sql::set_default_roles(name, &roles)).await?;
+        }
+        if !dropped.is_empty() {
+            notes.push(format!("{name} did not get {}, which Baton reserves or the target lacks", dropped.join(", ")));
+        }
+    }
+    Ok(notes)
+}

@@ -1,0 +1,98 @@
+//! Encodes rows for `LOAD DATA`, or for `INSERT` if they need an expression.
+
+use super::json;
+use crate::{
+    catalog::Encoding,
+    connection::Record,
+    sql::{hex_literal, rows::restore},
+};
+
+/// Size at which a batch is full, in bytes.
+const FULL: usize = 4 << 20;
+/// An `INSERT` needs many times its size in the server's memory, so its rows count this many times.
+const TUPLE_WEIGHT: usize = 8;
+
+/// Rows that the target loads in one transaction.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    /// Input of `LOAD DATA`.
+    pub(super) lines: Vec<u8>,
+    pub(super) line_count: u64,
+    /// Value lists of an `INSERT`.
+    pub(super) tuples: Vec<String>,
+    /// Size of the values before they were encoded.
+    pub(super) bytes: usize,
+    tuple_bytes: usize,
+}
+
+impl Batch {
+    /// Adds a row, and returns whether there is room for another.
+    pub(super) fn push(&mut self, encodings: &[Encoding], record: &Record) -> bool {
+        self.bytes += record.0.iter().flatten().map(Vec::len).sum::<usize>();
+        let mut values = encodings.iter().zip(&record.0);
+        if values.any(|(encoding, value)| *encoding == Encoding::Json && value.as_deref().is_some_and(json::is_fragile))
+        {
+            self.push_tuple(encodings, record);
+        } else {
+            self.push_line(record);
+        }
+        self.lines.len() + self.tuple_bytes * TUPLE_WEIGHT < FULL
+    }
+
+    fn push_line(&mut self, record: &Record) {
+        for (index, value) in record.0.iter().enumerate() {
+            if index > 0 {
+                self.lines.push(b'\t');
+            }
+            match value {
+                Some(value) => escape(value, &mut self.lines),
+                None => self.lines.extend_from_slice(br"\N"),
+            }
+        }
+        self.lines.push(b'\n');
+        self.line_count += 1;
+    }
+
+    fn push_tuple(&mut self, encodings: &[Encoding], record: &Record) {
+        let expression = |(encoding, value): (&Encoding, &Option<Vec<u8>>)| match value {
+            None => "NULL".to_owned(),
+            Some(text) if *encoding == Encoding::Json && json::is_fragile(text) => json::expression(text),
+            Some(value) => restore(*encoding, &hex_literal("binary", value)),
+        };
+        let tuple = format!("({})", Vec::from_iter(encodings.iter().zip(&record.0).map(expression)).join(","));
+        self.tuple_bytes += tuple.len();
+        self.tuples.push(tuple);
+    }
+}
+
+fn escape(value: &[u8], out: &mut Vec<u8>) {
+    let mut start = 0;
+    for at in memchr::memchr3_iter(b'\\', b'\t', b'\n', value) {
+        out.extend_from_slice(&value[start..at]);
+        // A backslash makes the byte after it literal.
+        out.push(b'\\');
+        start = at;
+    }
+    out.extend_from_slice(&value[start..]);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn separators_are_escaped_and_null_differs_from_its_marker() {
+        let mut batch = Batch::default();
+        batch.push(
+            &[Encoding::Plain; 4],
+            &Record(vec![Some(b"a\t\n\0".into()), None, Some(br"\N".into()), Some(vec![])]),
+        );
+        assert_eq!(batch.lines, b"a\\\t\\\n\0\t\\N\t\\\\N\t\n");
+    }
+
+    #[test]
+    fn batch_is_full_after_a_bounded_size() {
+        let (mut batch, record) = (Batch::default(), Record(vec![Some(vec![b'x'; 1 << 20])]));
+        assert_eq!([(); 4].map(|()| batch.push(&[Encoding::Plain], &record)), [true, true, true, false]);
+    }
+}

@@ -1,0 +1,155 @@
+//! Creates the databases, tables, views and stored programs on the target.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    catalog::{Catalog, Context, Object, ObjectKind, read},
+    compare::{Differences, match_tables},
+    connection::{Action, Connection, SLOW},
+    error::{Error, ErrorKind, Result, code},
+    selection::Selection,
+    sql::{self, target},
+    text::{find_unquoted, replace},
+};
+
+/// The SQL modes of MySQL 5.7 that later versions reject. A combination mode is stored together with its parts.
+const REMOVED_MODES: [&str; 11] = [
+    "DB2",
+    "MAXDB",
+    "MSSQL",
+    "MYSQL323",
+    "MYSQL40",
+    "NO_AUTO_CREATE_USER",
+    "NO_FIELD_OPTIONS",
+    "NO_KEY_OPTIONS",
+    "NO_TABLE_OPTIONS",
+    "ORACLE",
+    "POSTGRESQL",
+];
+const FIX: &str = "change it on the source so that the target's version accepts it, or exclude its database";
+
+pub(super) async fn create_tables(local: &mut Connection, catalog: &Catalog, selection: &Selection) -> Result<()> {
+    for database in &catalog.databases {
+        let what = format!("create database {}", database.name);
+        local.execute(Action::new(&what, SLOW), &database.definition).await.map_err(|error| error.with_fix(FIX))?;
+    }
+    for table in &catalog.tables {
+        let what = format!("create table {}", table.name);
+        let statements = [target::use_database(&table.name.database).as_bytes(), b"; ", &table.definition].concat();
+        local.execute(Action::new(&what, SLOW), statements).await.map_err(|error| error.with_fix(FIX))?;
+    }
+    let (_, tables) = match_tables(catalog.tables.clone(), &read::tables(local, selection).await?);
+    if !tables.is_empty() {
+        let differences = Differences { tables, ..Differences::default() };
+        let message = format!("the target interprets definitions differently: {differences}; {FIX}");
+        return Err(Error::new(ErrorKind::Statement, message));
+    }
+    Ok(())
+}
+
+fn of_kinds<'a>(catalog: &'a Catalog, kinds: &[ObjectKind]) -> Vec<&'a Object> {
+    catalog.objects.iter().filter(|object| kinds.contains(&object.kind)).collect()
+}
+
+pub(super) async fn create_routines_and_views(local: &mut Connection, catalog: &Catalog) -> Result<()> {
+    let mut pending = of_kinds(catalog, &[ObjectKind::Function, ObjectKind::Procedure, ObjectKind::View]);
+    // A view can read from views that come later, so each pass creates those whose dependencies exist.
+    loop {
+        let (count, mut last_error) = (pending.len(), None);
+        for object in std::mem::take(&mut pending) {
+            match create(local, catalog, object).await {
+                Err(error) if error.is(&[code::NO_SUCH_TABLE]) => {
+                    pending.push(object);
+                    last_error = Some(error);
+                }
+                result => result?,
+            }
+        }
+        match last_error {
+            None => return Ok(()),
+            Some(error) if pending.len() == count => return Err(error),
+            Some(_) => {}
+        }
+    }
+}
+
+pub(super) async fn create_triggers_and_events(local: &mut Connection, catalog: &Catalog) -> Result<()> {
+    for object in of_kinds(catalog, &[ObjectKind::Trigger, ObjectKind::Event]) {
+        create(local, catalog, object).await?;
+    }
+    Ok(())
+}
+
+/// Fails if an object is missing, which happens if its character set cannot represent its name.
+pub(super) async fn require_all_objects(
+    local: &mut Connection,
+    catalog: &Catalog,
+    selection: &Selection,
+) -> Result<()> {
+    for kind in ObjectKind::ALL {
+        let created = BTreeSet::from_iter(read::list(local, selection, kind).await?.iter().map(read::name));
+        if let Some(object) = of_kinds(catalog, &[kind]).into_iter().find(|object| !created.contains(&object.name)) {
+            let message =
+                format!("{object} got another name on the target; recreate it on the source in a utf8mb4 session");
+            return Err(Error::new(ErrorKind::Statement, message));
+        }
+    }
+    Ok(())
+}
+
+async fn create(local: &mut Connection, catalog: &Catalog, object: &Object) -> Result<()> {
+    let (what, name) = (format!("create {object}"), &object.name.database);
+    let (mut before, mut after) =
+        (vec![target::use_database(name)], vec![target::LEAVE.to_owned(), sql::server::PREPARE.to_owned()]);
+    // A stored program keeps the collation that its database had at the time.
+    let former = &object.context.database_collation;
+    let changed = catalog.databases.iter().find(|it| it.name == *name && !former.is_empty() && it.collation != *former);
+    if let Some(database) = changed {
+        before.push(target::set_database_collation(name, former));
+        after.push(target::set_database_collation(name, &database.collation));
+    }
+    let mut definition = object.definition.clone();
+    if object.kind == ObjectKind::Event {
+        let unexpected = || Error::new(ErrorKind::Statement, format!("failed to find the status in {object}; {FIX}"));
+        definition = disabled_on_replica(&definition).ok_or_else(unexpected)?;
+        before.push(target::STOP_CLOCK.to_owned());
+    }
+    before.push(target::enter(&portable(&object.context)));
+    let action = Action::new(&what, SLOW);
+    local.batch(action, &before).await.map_err(|error| error.with_fix(FIX))?;
+    let created = local.execute(action, definition).await.map_err(|error| error.with_fix(FIX));
+    // The character set must be restored before a statement with a name is sent.
+    for statement in after.iter().filter(|_| !created.as_ref().is_err_and(|error| error.code.is_none())) {
+        local.execute(action, statement).await?;
+    }
+    created.map(drop)
+}
+
+/// Removes the SQL modes that the target lacks. UTC, the default of RDS, then needs no time zone tables.
+fn portable(context: &Context) -> Context {
+    let modes = context.sql_mode.split(',').filter(|mode| !REMOVED_MODES.contains(mode));
+    let time_zone = if context.time_zone == "UTC" { "+00:00" } else { &context.time_zone };
+    Context { sql_mode: Vec::from_iter(modes).join(","), time_zone: time_zone.to_owned(), ..context.clone() }
+}
+
+/// Replaces the status in the output of `SHOW CREATE EVENT`.
+fn disabled_on_replica(definition: &[u8]) -> Option<Vec<u8>> {
+    let start = find_unquoted(definition, " PRESERVE ")? + " PRESERVE ".len();
+    let statuses = ["ENABLE", "DISABLE ON SLAVE", "DISABLE ON REPLICA", "DISABLE"];
+    let status = statuses.iter().find(|status| definition[start..].starts_with(status.as_bytes()))?;
+    Some(replace(definition, start..start + status.len(), "DISABLE ON SLAVE"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_event_status_becomes_that_of_a_replica() {
+        let event =
+            |status: &str| format!("CREATE EVENT ` PRESERVE ENABLE` ON COMPLETION NOT PRESERVE {status} DO SELECT 1");
+        for status in ["ENABLE", "DISABLE", "DISABLE ON REPLICA"] {
+            assert_eq!(disabled_on_replica(event(status).as_bytes()), Some(event("DISABLE ON SLAVE").into_bytes()));
+        }
+    }
+}

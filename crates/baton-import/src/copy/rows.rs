@@ -1,0 +1,105 @@
+//! Moves rows from a session of the snapshot to a session of the target.
+
+use tokio::sync::mpsc;
+
+use super::batch::Batch;
+use crate::{
+    catalog::{Column, Table},
+    compare::compare_piece,
+    connection::{Action, Connection, QUICK, SLOW, Written},
+    error::{Error, ErrorKind, Result},
+    progress::Reporter,
+    ranges::{Piece, Queue},
+    sql,
+};
+
+/// Copies pieces until none is left.
+pub(super) async fn work(
+    queue: &Queue<'_>,
+    reporter: &Reporter<'_>,
+    mut reader: Connection,
+    mut writer: Connection,
+) -> Result<()> {
+    while let Some(piece) = queue.next(&mut reader).await? {
+        let (batches, inbox) = mpsc::channel(1);
+        let ((), (rows, warning)) =
+            tokio::try_join!(read(&mut reader, &piece, batches), write(&mut writer, piece.table, inbox, reporter))?;
+        // `LOAD DATA LOCAL` reports a changed value only as a warning. Some warnings are harmless, such as that for the
+        // empty ENUM value.
+        if let Some(number) = warning
+            && !compare_piece(&mut reader, &mut writer, &piece).await?.equal
+        {
+            return Err(rejected(piece.table, &format!("changed values with MySQL warning {number}")));
+        }
+        queue.finish(&mut reader, &piece, rows).await?;
+    }
+    tokio::join!(reader.close(), writer.close());
+    Ok(())
+}
+
+async fn read(reader: &mut Connection, piece: &Piece<'_>, batches: mpsc::Sender<Batch>) -> Result<()> {
+    let (what, query) = (format!("read {}", piece.table.name), sql::rows::select(piece.table, &piece.range));
+    let encodings = Vec::from_iter(piece.table.written_columns().map(Column::encoding));
+    let mut rows = reader.stream(Action::confidential(&what, SLOW), &query).await?;
+    // The channel closes only if the writer has failed, and its error is returned.
+    while let Ok(slot) = batches.reserve().await {
+        let mut batch = Batch::default();
+        let ended = rows.read(|record| batch.push(&encodings, &record)).await?;
+        slot.send(batch);
+        if ended {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of rows, and the number of the first warning.
+async fn write(
+    writer: &mut Connection,
+    table: &Table,
+    mut batches: mpsc::Receiver<Batch>,
+    reporter: &Reporter<'_>,
+) -> Result<(u64, Option<u64>)> {
+    let (what, load) = (format!("load {}", table.name), sql::rows::load(table));
+    let (action, mut total, mut warning) = (Action::confidential(&what, SLOW), 0, None);
+    while let Some(Batch { lines, line_count, tuples, bytes, .. }) = batches.recv().await {
+        let tuple_count = tuples.len() as u64;
+        if line_count > 0 {
+            let written = writer.load(action, &load, lines).await?;
+            warning = warning.or(verify(writer, table, written, line_count).await?);
+        }
+        if tuple_count > 0 {
+            let written = writer.execute(action, sql::rows::insert(table, &tuples)).await?;
+            warning = warning.or(verify(writer, table, written, tuple_count).await?);
+        }
+        total += line_count + tuple_count;
+        reporter.update(|progress| {
+            progress.rows += line_count + tuple_count;
+            progress.bytes += bytes as u64;
+        });
+    }
+    Ok((total, warning))
+}
+
+/// Fails if the last statement skipped rows. Returns the number of its first warning.
+async fn verify(writer: &mut Connection, table: &Table, written: Written, expected: u64) -> Result<Option<u64>> {
+    let mut warning = None;
+    if written.warned {
+        warning =
+            Some(writer.last(Action::new("read a warning", QUICK), &[sql::target::FIRST_WARNING]).await?.number(1));
+    }
+    if written.rows != expected {
+        let cause =
+            format!("stored {} of {expected} rows with MySQL warning {}", written.rows, warning.unwrap_or_default());
+        return Err(rejected(table, &cause));
+    }
+    Ok(warning)
+}
+
+fn rejected(table: &Table, cause: &str) -> Error {
+    let message = format!(
+        "failed to load {}: the target {cause}; correct the rows that violate the table's definition on the source",
+        table.name
+    );
+    Error::new(ErrorKind::Statement, message)
+}

@@ -1,0 +1,81 @@
+//! The databases that an import covers, and the replication filter that ignores everything else.
+
+use std::collections::BTreeSet;
+
+use baton_mysql::dialect::quote;
+use serde::{Deserialize, Serialize};
+
+/// The databases of MySQL and of Baton, which are never copied.
+const RESERVED: [&str; 5] = ["mysql", "sys", "information_schema", "performance_schema", "baton"];
+
+/// Patterns of the tables that are not copied, but whose changes can appear in the source's binary log.
+const IGNORED: [&str; 10] = [
+    // RDS and Aurora.
+    r"mysql.rds\_%",
+    r"mysql.aurora\_%",
+    // Cloud SQL.
+    "mysql.heartbeat",
+    "mysql.cloudsql%",
+    r"mysql.audit\_log%",
+    // Azure.
+    r"mysql.az\_%",
+    r"mysql.\_\_%",
+    // Alibaba Cloud.
+    r"mysql.ha\_health\_check",
+    "sys.%",
+    "baton.%",
+];
+
+/// The part of the source that is imported. The default is every database.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Selection {
+    /// Exact names of the databases to leave out.
+    pub excluded_databases: BTreeSet<String>,
+}
+
+impl Selection {
+    /// Selects every database except `databases`.
+    pub fn without<T: Into<String>>(databases: impl IntoIterator<Item = T>) -> Self {
+        Self { excluded_databases: databases.into_iter().map(Into::into).collect() }
+    }
+
+    /// Returns the names of all databases that are not copied.
+    pub(crate) fn omitted(&self) -> impl Iterator<Item = &str> {
+        self.excluded_databases.iter().map(String::as_str).chain(RESERVED)
+    }
+
+    pub(crate) fn includes(&self, database: &str) -> bool {
+        self.omitted().all(|name| name != database)
+    }
+}
+
+/// Returns the option list of `CHANGE REPLICATION FILTER`, for a session with `NO_BACKSLASH_ESCAPES`. MySQL does not
+/// persist the filter, so it must be set again after each start.
+///
+/// The filter uses table patterns only. `REPLICATE_IGNORE_DB` would silently skip DDL on a copied table whenever the
+/// client's default database is an excluded one.
+#[must_use]
+pub fn replication_filter(selection: &Selection) -> String {
+    let escape = |name: &str| name.replace('\\', r"\\").replace('_', r"\_").replace('%', r"\%");
+    let excluded = selection.excluded_databases.iter().map(|name| format!("{}.%", escape(name)));
+    let patterns = IGNORED.into_iter().map(str::to_owned).chain(excluded).map(|pattern| quote(&pattern));
+    format!("REPLICATE_WILD_IGNORE_TABLE = ({})", Vec::from_iter(patterns).join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn excluded_name_matches_no_other_database() {
+        let filter = replication_filter(&Selection::without(["a_b%", "it's"]));
+        assert!(filter.ends_with(r"'baton.%', 'a\_b\%.%', 'it''s.%')"), "{filter}");
+    }
+
+    #[test]
+    fn only_exact_names_are_omitted() {
+        let selection = Selection::without(["logs"]);
+        assert!(["Logs", "SYS", "baton_rouge"].iter().all(|name| selection.includes(name)));
+        assert!(!["logs", "sys", "baton"].iter().any(|name| selection.includes(name)));
+    }
+}

@@ -1,0 +1,47 @@
+//! The state of the source that a promotion depends on.
+
+use baton_core::model::gtid::GtidSet;
+use baton_mysql::session::Session;
+
+use crate::{
+    connection::Record,
+    error::{Error, Result},
+    sql,
+};
+
+const BUDGET_MS: u64 = 5000;
+
+/// The position of the source, and whether it can still advance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct State {
+    /// `gtid_executed`. It is read after the fields below, so it contains every commit that preceded `read_only`
+    /// unless `committing` is set.
+    pub executed: GtidSet,
+    /// `gtid_purged`.
+    pub purged: GtidSet,
+    /// `read_only` or `innodb_read_only`. Accounts with `SUPER` or `CONNECTION_ADMIN`, such as a provider's, and a
+    /// replication applier can still write.
+    pub read_only: bool,
+    /// `super_read_only`, which stops all accounts.
+    pub super_read_only: bool,
+    /// Whether a transaction owns a GTID that is not yet in `executed`.
+    pub committing: bool,
+}
+
+/// Reads the state in one round trip.
+///
+/// # Errors
+/// The source does not respond within 5 s. The session must then be dropped.
+pub async fn state(session: &mut Session) -> Result<State> {
+    let results = session.query("the query for the GTID sets", sql::server::STATE, 3, BUDGET_MS).await;
+    let results = results.map_err(|error| Error::failed("read the state of the source", &error, true))?;
+    let mut records = results.into_iter().flatten().map(Record::from);
+    let [flags, owned, sets] = [(); 3].map(|()| records.next().unwrap_or_default());
+    Ok(State {
+        executed: sets.gtids(0)?,
+        purged: sets.gtids(1)?,
+        read_only: flags.number(0) == 1,
+        super_read_only: flags.number(1) == 1,
+        committing: !owned.bytes(0).is_empty(),
+    })
+}
