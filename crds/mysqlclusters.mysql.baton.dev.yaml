@@ -50,6 +50,11 @@ spec:
       jsonPath: .status.rollout.progress
       name: Progress
       type: string
+    - description: Role of a cluster with spec.standby or spec.import
+      jsonPath: .status.standby.phase
+      name: Side
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1310,6 +1315,82 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              import:
+                description: |-
+                  Copies a running MySQL server that Baton cannot clone, such as RDS, and follows it until promote is set. It can
+                  only be set on a new cluster, and requires instances.
+                properties:
+                  acceptDataLoss:
+                    description: "If true, promote waits neither for the source nor for the comparison. Default: false."
+                    type: boolean
+                  allowPlaintext:
+                    description: "If true, the connections need not use TLS. Default: false."
+                    type: boolean
+                  host:
+                    description: Host name or IP address, which the instances must be able to reach.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  maxLag:
+                    description: "Lag above which the condition StandbyReady is false. Default: 2m."
+                    maxLength: 20
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                  port:
+                    default: 3306
+                    description: "TCP port. Default: 3306."
+                    maximum: 65535.0
+                    minimum: 1.0
+                    type: integer
+                  promote:
+                    description: |-
+                      If true, the cluster becomes writable once the data has been compared, the source is read-only and all of its
+                      transactions have arrived. That ends the import for good. Default: false.
+                    type: boolean
+                  secretName:
+                    description: |-
+                      Name of a Secret in this namespace with the keys username and password. With the key ca.crt, the server's
+                      certificate must be signed by one of its CAs and match the host.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of lower-case letters, digits, dashes and dots, with a letter or
+                        digit at each end
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  skipDatabases:
+                    description: >-
+                      Databases that are neither copied nor followed. A change takes effect with the
+                      next copy.
+                    items:
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
+                  tlsName:
+                    description: |-
+                      Name in the server's certificate, if that is not host, for example shop.prod.svc. Replication then verifies only
+                      the CA.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  workers:
+                    description: "Number of sessions that copy and compare in parallel. Default: 4."
+                    maximum: 64.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - host
+                - secretName
+                type: object
               instances:
                 description: |-
                   MySQL servers that Baton creates and runs. Beside servers or podSelector, the instances join those servers as
@@ -2698,6 +2779,351 @@ spec:
                 - host
                 - port
                 x-kubernetes-list-type: map
+              standby:
+                description: |-
+                  Pairs this cluster with another one, for example in another region. One side is the primary, and the other
+                  follows it and serves reads. Each side names the other as its source. Requires instances.
+                properties:
+                  acceptDataLoss:
+                    description: |-
+                      With role Primary, promotes this side without waiting for the other, whose last commits are then lost. The value
+                      must be the current status.standby.term, so that it permits one promotion only.
+                    minimum: 1.0
+                    type: integer
+                  maxLag:
+                    description: "Lag above which the condition StandbyReady is false. Default: 2m."
+                    maxLength: 20
+                    pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                        24h
+                      rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                  repository:
+                    description: The repository in the other side's spec.backup. It is only read.
+                    properties:
+                      azure:
+                        description: Container on Azure Blob Storage.
+                        properties:
+                          account:
+                            description: Name of the storage account.
+                            maxLength: 24
+                            minLength: 3
+                            pattern: ^[a-z0-9]+$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of the storage account, not its URL: lower-case letters and digits"
+                              rule: self.matches('^[a-z0-9]+$')
+                          container:
+                            description: Name of an existing container.
+                            maxLength: 63
+                            minLength: 3
+                            pattern: ^[a-z0-9][-a-z0-9._]*[a-z0-9]$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be the name of the container, in lower case, such as backups; put a path
+                                into prefix
+                              rule: self.matches('^[a-z0-9][-a-z0-9._]*[a-z0-9]$')
+                          endpoint:
+                            description: |-
+                              URL of the service, for a private endpoint, another cloud or an emulator. For Azure it is that of the storage
+                              account, for example `https://shop.blob.core.chinacloudapi.cn`. Default: the provider's public service.
+                            maxLength: 300
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the URL of the service, starting with https:// or http://
+                              rule: self.matches('^https?://[^/ ?#@]+(/[a-zA-Z0-9]*)?$')
+                          prefix:
+                            description: "Prefix of the blob names, for example mysql/shop. Default: none."
+                            maxLength: 512
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be path segments of letters, digits and _ . = -, separated by /, such as
+                                mysql/shop
+                              rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
+                          secretName:
+                            description: "Name of a Secret in this namespace with the key account-key or sas-token, and optionally ca.crt. Default: workload identity."
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        required:
+                        - account
+                        - container
+                        type: object
+                      encryption:
+                        description: |-
+                          Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
+                          the replication account. Default: none.
+                        properties:
+                          secretName:
+                            description: |-
+                              Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
+                              first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        required:
+                        - secretName
+                        type: object
+                      gcs:
+                        description: Bucket on Google Cloud Storage.
+                        properties:
+                          bucket:
+                            description: Name of an existing bucket.
+                            maxLength: 222
+                            minLength: 3
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be the name of a bucket in lower case, such as backups or gs://backups;
+                                put a path into prefix
+                              rule: self.matches('^(gs://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
+                          endpoint:
+                            description: |-
+                              URL of the service, for a private endpoint, another cloud or an emulator. For Azure it is that of the storage
+                              account, for example `https://shop.blob.core.chinacloudapi.cn`. Default: the provider's public service.
+                            maxLength: 300
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the URL of the service, starting with https:// or http://
+                              rule: self.matches('^https?://[^/ ?#@]+(/[a-zA-Z0-9]*)?$')
+                          prefix:
+                            description: "Prefix of the object names, for example mysql/shop. Default: none."
+                            maxLength: 512
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be path segments of letters, digits and _ . = -, separated by /, such as
+                                mysql/shop
+                              rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
+                          secretName:
+                            description: "Name of a Secret in this namespace with the key service-account.json, and optionally ca.crt. Default: workload identity."
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        required:
+                        - bucket
+                        type: object
+                      history:
+                        description: |-
+                          The other side's status.backup.history, for example shop-7f3c9a1e. Required only if clusters with different names
+                          write to the prefix.
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                      proxyUrl:
+                        description: "URL of an HTTP proxy for the requests to the bucket, for example `http://proxy:3128`. Default: none."
+                        maxLength: 300
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with https:// or http:// and has no path, such as
+                            https://minio:9000
+                          rule: >-
+                            self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
+                      s3:
+                        description: Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
+                        properties:
+                          bucket:
+                            description: Name of an existing bucket.
+                            maxLength: 63
+                            minLength: 3
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be the name of a bucket in lower case, such as backups or s3://backups;
+                                put a path into prefix
+                              rule: self.matches('^(s3://)?[a-z0-9][-a-z0-9._]*[a-z0-9]/?$')
+                          endpoint:
+                            description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
+                            maxLength: 300
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be a URL that starts with https:// or http:// and has no path, such as
+                                https://minio:9000
+                              rule: >-
+                                self.matches('^https?://([a-zA-Z0-9]([-a-zA-Z0-9.]*[a-zA-Z0-9])?|\\[[0-9a-fA-F:.]+\\])(:[0-9]{1,5})?/?$')
+                          prefix:
+                            description: "Prefix of the object keys, for example mysql/shop. Default: none."
+                            maxLength: 512
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be path segments of letters, digits and _ . = -, separated by /, such as
+                                mysql/shop
+                              rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
+                          region:
+                            description: "Region of the bucket. Default: us-east-1."
+                            maxLength: 63
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                          secretName:
+                            description: |-
+                              Name of a Secret in this namespace with the keys access-key-id and secret-access-key. Optional keys:
+                              session-token, and ca.crt for a private CA. Default: workload identity.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        required:
+                        - bucket
+                        type: object
+                      serviceAccountName:
+                        description: |-
+                          ServiceAccount in this namespace for the pods that use the repository. Without a secretName, they log in to the
+                          bucket with its workload identity. Default: none.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                      volume:
+                        description: >-
+                          PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
+                          prefer a bucket.
+                        properties:
+                          claimName:
+                            description: |-
+                              Name of the PersistentVolumeClaim. Several pods mount it at once, so it needs the access mode ReadWriteMany
+                              unless all of them run on one node.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                          prefix:
+                            description: "Directory on the volume, for example mysql/shop. Default: none."
+                            maxLength: 512
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be path segments of letters, digits and _ . = -, separated by /, such as
+                                mysql/shop
+                              rule: self.matches('^/?([a-zA-Z0-9_][a-zA-Z0-9_.=-]*(/|$))+$')
+                        required:
+                        - claimName
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: exactly one of s3, gcs, azure and volume must be set
+                      rule: "[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)"
+                    - message: "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"
+                      rule: >-
+                        has(self.serviceAccountName) || has(self.volume) || has(self.s3) &&
+                        has(self.s3.secretName) || has(self.gcs) && has(self.gcs.secretName) || has(self.azure) &&
+                        has(self.azure.secretName)
+                  role:
+                    description: |-
+                      Desired role of this side. Standby stops its writes at once. Primary makes it writable after the other side has
+                      become a standby and all of its transactions have arrived.
+                    enum:
+                    - Primary
+                    - Standby
+                    type: string
+                  server:
+                    description: |-
+                      An address of the other side for replication, preferably that of its replica Service. Baton creates the account
+                      on the primary side, so both sides need the same username and password.
+                    properties:
+                      allowPlaintext:
+                        description: "If true, the connections need not use TLS. Default: false."
+                        type: boolean
+                      host:
+                        description: Host name or IP address, which the instances must be able to reach.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      port:
+                        default: 3306
+                        description: "TCP port. Default: 3306."
+                        maximum: 65535.0
+                        minimum: 1.0
+                        type: integer
+                      secretName:
+                        description: |-
+                          Name of a Secret in this namespace with the keys username and password. With the key ca.crt, the server's
+                          certificate must be signed by one of its CAs and match the host.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of lower-case letters, digits, dashes and dots, with a letter or
+                            digit at each end
+                          rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                      tlsName:
+                        description: |-
+                          Name in the server's certificate, if that is not host, for example shop.prod.svc. Replication then verifies only
+                          the CA.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - host
+                    - secretName
+                    type: object
+                required:
+                - role
+                type: object
+                x-kubernetes-validations:
+                - message: set repository, server or both
+                  rule: has(self.repository) || has(self.server)
               tls:
                 default:
                   mode: Preferred
@@ -2801,6 +3227,10 @@ spec:
               rule: "!has(self.restore) || has(oldSelf.restore)"
             - message: backup.autoRestore requires instances
               rule: "!has(self.backup) || !has(self.backup.autoRestore) || !self.backup.autoRestore || has(self.instances)"
+            - message: standby and import require instances, and neither servers nor podSelector
+              rule: "!has(self.standby) && !has(self.__import__) || has(self.instances) && !has(self.servers) && !has(self.podSelector)"
+            - message: import cannot be combined with standby or restore
+              rule: "!has(self.__import__) || !has(self.standby) && !has(self.restore)"
             - message: routing.proxy requires routing.primaryService
               rule: "!has(self.routing) || !has(self.routing.proxy) || has(self.routing.primaryService) || has(self.instances) && !has(self.servers) && !has(self.podSelector)"
             - message: discovery.addresses Resolve is not supported yet; list the servers by IP address
@@ -2953,6 +3383,7 @@ spec:
                   progress. Stalled: the spec or a route cannot be applied. SpecWarning: part of the spec does not have its
                   intended effect. UpToDate: all instances work and match the spec. BackedUp: a current backup exists. Archiving:
                   new transactions reach the repository. ProxyReady: the primary Service points to all pods of Baton's proxy.
+                  StandbyReady: the standby follows the primary side; a standby itself is Ready while it serves reads.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -3617,6 +4048,85 @@ spec:
                 x-kubernetes-list-map-keys:
                 - address
                 x-kubernetes-list-type: map
+              standby:
+                description: Role and lag of a cluster that follows a source (spec.standby, spec.import).
+                properties:
+                  compared:
+                    description: Outcome of the comparison of an import, if the data was equal.
+                    type: string
+                  currentUntil:
+                    description: |-
+                      Time up to which this side has every commit of the source. It is set while the lag exceeds maxLag, or the source
+                      is not followed.
+                    format: date-time
+                    type: string
+                  events:
+                    description: Hashes of the names of the scheduled events that run on the primary side.
+                    items:
+                      type: string
+                    type: array
+                  export:
+                    description: The export of the transactions that only this side had, as INSTANCE:PATH.
+                    type: string
+                  finalGtids:
+                    description: >-
+                      GTID set with which the previous primary side ended. The holder must have
+                      exactly this set to become writable.
+                    type: string
+                  head:
+                    description: >-
+                      The instance that receives from the source. The other instances replicate from
+                      it.
+                    type: string
+                  holder:
+                    description: Identity of the side that holds the term. Absent if it is not known.
+                    type: string
+                  id:
+                    description: Identity of this side.
+                    type: string
+                  lagSeconds:
+                    description: |-
+                      Upper bound of the lag in seconds, rounded up to a few steps so that the status rarely changes. The metric
+                      baton_standby_lag_seconds is exact.
+                    minimum: 0.0
+                    type: integer
+                  phase:
+                    description: Current role of this side.
+                    enum:
+                    - Copying
+                    - Standby
+                    - Promoting
+                    - Primary
+                    - Demoting
+                    type: string
+                  promotedInEpoch:
+                    description: Value of status.epoch when the head was promoted.
+                    format: int64
+                    type: integer
+                  recopy:
+                    description: The last value of the annotation mysql.baton.dev/recopy that has been handled.
+                    type: string
+                  retiredThrough:
+                    description: The instances up to this number have an earlier copy, and are removed.
+                    minimum: 0.0
+                    type: integer
+                  route:
+                    description: "The way in which transactions arrive: Repository or Replication."
+                    type: string
+                  term:
+                    description: >-
+                      Counter that increases with every change of sides. Only the side that holds the
+                      highest term may be writable.
+                    minimum: 0.0
+                    type: integer
+                  wouldLose:
+                    description: What a promotion without the source would lose now.
+                    type: string
+                required:
+                - id
+                - phase
+                - term
+                type: object
             type: object
         required:
         - spec
@@ -3637,6 +4147,14 @@ spec:
           rule: >-
             has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) &&
             has(oldSelf.status.restore)
+        - message: >-
+            standby can be removed only from the primary side; promote the cluster first,
+            or delete it
+          rule: >-
+            has(self.spec.standby) || !has(oldSelf.spec.standby) || has(oldSelf.status) &&
+            has(oldSelf.status.standby) && oldSelf.status.standby.phase == 'Primary'
+        - message: import can be set only on a new cluster, and removed only after its promotion
+          rule: "has(self.spec.__import__) ? has(oldSelf.spec.__import__) : !has(oldSelf.spec.__import__) || has(oldSelf.status) && has(oldSelf.status.standby) && oldSelf.status.standby.phase == 'Primary'"
     served: true
     storage: true
     subresources:

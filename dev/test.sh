@@ -13,7 +13,7 @@ cd "$(dirname "$0")/.."
 . dev/test/stages.sh
 
 gate=(build sources oldest offline servers e2e smoke)
-all=("${gate[@]}" instances nodes matrix newest packages release static install upgrade upgrade_instances)
+all=("${gate[@]}" instances nodes standby matrix newest packages release static install upgrade upgrade_instances)
 # The benchmarks run only when they are named.
 known=("${all[@]}" benchmark benchmark_backups benchmark_nodes)
 

@@ -31,6 +31,7 @@ pub mod session;
 pub mod simulate;
 mod spec;
 pub(crate) mod sql;
+pub(crate) mod standby;
 pub mod status;
 pub mod switchover;
 mod table;

@@ -11,6 +11,8 @@ frozen='binary(=operator) & test(without_the_api_server)'
 smoke='binary(=instances) & test(/^smoke::/)'
 # The tests that need worker nodes, and must run alone.
 nodes='binary(=instances) & test(/^nodes::/)'
+# The tests that need two Kubernetes clusters.
+standby='binary(=instances) & test(/^standby::/)'
 # Chart values with which a debug build of the operator keeps up beside many servers on two cores.
 busy_node='lease.tier=Relaxed,resources.requests.cpu=300m'
 # Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
@@ -144,6 +146,24 @@ stage_nodes() {
   nextest "$nodes" --no-capture
 }
 
+# two_sites VALUES [PROGRAM]: starts two nodes that cannot reach each other, each with its own API server and operator.
+two_sites() {
+  local site
+  for site in west east; do
+    node_with "$site" 1.34 "${@:2}"
+    trap 'for site in west east; do BATON_INSTANCE=test-$site dev/kubernetes/down.sh; done' EXIT
+    operator_for_instances "$1" mysql-8.4
+  done
+  export BATON_OTHER_INSTANCE=test-west
+}
+
+stage_standby() {
+  dev/s3/build.sh >/dev/null
+  dev/mysql/fetch.sh 8.0 >/dev/null
+  two_sites "$busy_node,replicaCount=1"
+  nextest "$standby" --no-capture
+}
+
 stage_benchmark_nodes() {
   [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
   workers_with benchmark replicaCount=2 "${BATON_BINARY:-$PWD/target/release/baton}"
@@ -156,7 +176,7 @@ stage_instances() {
   for name in 5.7 8.4; do dev/mysql/fetch.sh "$name" >/dev/null; done
   node_with instances 1.34
   operator_for_instances "$busy_node,replicaCount=2,proxy.enabled=true" mysql-8.0 mysql-8.4
-  nextest "binary(=instances) & not ($smoke | $nodes)" --success-output final
+  nextest "binary(=instances) & not ($smoke | $nodes | $standby)" --success-output final
 }
 
 stage_benchmark() {

@@ -19,8 +19,8 @@ use self::arguments::{Command, Simulate};
 use super::fail;
 use crate::plugin::{
     Access, CommandOutcome, PluginError, Session, Target, Terminal, ack, backup, doctor, explain, failover, history,
-    load, logs, maintenance, pause, port_forward, presence, recover, report, restore, rollout, simulate, sql, status,
-    switchover, topology,
+    load, logs, maintenance, pause, port_forward, presence, recover, report, restore, rollout, simulate, sql, standby,
+    status, switchover, topology,
 };
 
 /// Executable name by which kubectl finds the plugin.
@@ -125,6 +125,9 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
             Err(in_archiver(session, target, &cluster, command.arguments()).await)
         }
         Command::Rollout(args) => rollout::run(session, &args.cluster, args.timeout()).await,
+        Command::Promote(args) => standby::promote(session, &args.into()).await,
+        Command::Demote(args) => standby::demote(session, &args.cluster, args.wait()).await,
+        Command::Recopy(args) => standby::recopy(session, &args.cluster, args.yes).await,
         Command::Restart(args) => {
             let wait = (!args.no_wait).then(|| args.rollout.timeout());
             rollout::restart(session, &args.rollout.cluster, wait).await

@@ -45,6 +45,8 @@ pub(super) struct Limits {
     pub(super) size_field: &'static str,
     /// Maximum rate in MiB per second, or 0 to keep the server's own setting.
     pub(super) rate_mib: u64,
+    /// Whether the donor's address may lead to several servers. The clone then uses as few connections as it can.
+    pub(super) balanced: bool,
 }
 
 /// Runs a clone, and returns the options that the copy inherits. After a failure, the scratch server is either idle or
@@ -82,6 +84,9 @@ pub(super) async fn run(
         let (mut sql, mut monitor) = (scratch.connect().await?, scratch.connect().await?);
         if limits.rate_mib > 0 {
             sql.execute(&variables::set("clone_max_data_bandwidth", &limits.rate_mib.to_string())).await?;
+        }
+        if limits.balanced {
+            sql.execute(&variables::set("clone_max_concurrency", "1")).await?;
         }
         let statement = prepare(manager, &mut sql, request, (&source.0, source.1), &settings).await?;
         tokio::select! {

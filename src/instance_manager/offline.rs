@@ -34,7 +34,7 @@ pub(super) const LONG: Duration = Duration::from_secs(24 * 3600);
 #[derive(Debug)]
 pub(super) struct Offline {
     process: Mysqld,
-    login: Login,
+    pub(super) login: Login,
     pub(super) options: Config,
     pub(super) sql: Sql,
 }

@@ -34,7 +34,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 const BACKOFF: ExponentialBuilder =
     ExponentialBuilder::new().with_min_delay(Duration::from_secs(2)).with_max_delay(PAUSE_MAX).without_max_times();
 
-pub(super) const CLONE: clone::Limits = clone::Limits { size_field: "spec.instances.storage.size", rate_mib: 0 };
+pub(super) const CLONE: clone::Limits =
+    clone::Limits { size_field: "spec.instances.storage.size", rate_mib: 0, balanced: false };
 
 /// The operator's decision about an empty volume.
 #[derive(Debug)]
@@ -80,12 +81,13 @@ pub(super) async fn create_data(manager: &Manager) {
     });
 }
 
-/// Waits for `time`, or until the volume has grown, because the last attempt may have run out of space.
+/// Waits for `time`, until the volume has grown, because the last attempt may have run out of space, or until a standby
+/// has another source.
 async fn pause(manager: &Manager, time: Duration) {
     let size = || manager.settings.volume().space().map_or(0, |space| space.total >> 24);
-    let before = size();
+    let (before, source) = (size(), standby::source_of(manager));
     for _ in 0..time.as_secs() {
-        if size() > before {
+        if size() > before || standby::source_of(manager) != source {
             break;
         }
         sleep(Duration::from_secs(1)).await;

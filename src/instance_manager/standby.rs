@@ -1,12 +1,14 @@
 //! Follows the source of a cluster with `spec.standby` or `spec.import`, as the operator's [`Order`] says.
 //!
 //! `source` reads the source, and `signal` publishes this cluster's state. On the head, `follow` feeds the server through
-//! `channel`, from a server or from `archive`. `copy` creates the first server. The decisions are in `core::standby`.
+//! `channel`, from a server or from `archive`. `copy` creates the first server. `import` has what differs for an
+//! import. The decisions are in `core::standby`.
 
 mod archive;
 mod channel;
 pub(super) mod copy;
 mod follow;
+mod import;
 mod local;
 mod signal;
 pub(super) mod source;
@@ -46,6 +48,8 @@ pub(super) struct Standby {
     seen: watch::Sender<source::Seen>,
     /// Lock for storing and accepting an order.
     accepting: Mutex<()>,
+    /// Lock for starting and stopping the channel.
+    channel: Mutex<()>,
 }
 
 /// The content of [`Volume::standby`].
@@ -105,6 +109,7 @@ pub(super) async fn wait_for_start(manager: &Manager) {
 pub(super) async fn serve(manager: &Manager) -> Infallible {
     tokio::select! {
         never = signal::run(manager) => never,
+        never = Box::pin(import::compare(manager)) => never,
         never = Box::pin(follow::run(manager)) => never,
     }
 }
@@ -112,6 +117,12 @@ pub(super) async fn serve(manager: &Manager) -> Infallible {
 /// Checks whether the server is the head of a standby, which serves reads although it may have no channel.
 pub(super) fn is_head(manager: &Manager) -> bool {
     manager.standby.order.borrow().as_ref().is_some_and(follows)
+}
+
+/// Returns the part of the last order that names the source.
+pub(super) fn source_of(manager: &Manager) -> Option<Order> {
+    let order = manager.standby.order.borrow().clone()?;
+    Some(Order { repository: order.repository, server: order.server, import: order.import, ..Order::default() })
 }
 
 /// Checks whether an order makes the server follow the source.

@@ -83,7 +83,7 @@ pub(crate) async fn rotate_passwords(session: &mut Session, name: &str) -> Resul
 }
 
 /// Sets an annotation of the cluster to the current time.
-async fn annotate(session: &Session, name: &str, annotation: &str) -> Result<(), PluginError> {
+pub(super) async fn annotate(session: &Session, name: &str, annotation: &str) -> Result<(), PluginError> {
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let patch = Patch::Merge(json!({ "metadata": { "annotations": { annotation: session.now().to_string() } } }));
     api_call("update the MysqlCluster", session.access.api::<MysqlCluster>().patch(name, &params, &patch)).await?;

@@ -158,6 +158,7 @@ fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, no
         status.effective.as_ref().map(settings).unwrap_or_default(),
         instances::list(cluster),
         instances::rollout(cluster, now),
+        super::standby::summary(cluster),
         backups::summary(cluster, now),
         problem_list(&status.analyses, pods, now),
         quarantined(&status.quarantined, pods),

@@ -1294,6 +1294,8 @@ spec:
         variables.new.?promotion.?lagQuery != variables.old.?promotion.?lagQuery ||
         variables.new.?failover.?export != variables.old.?failover.?export ||
         variables.new.?backup != variables.old.?backup ||
+        variables.new.?standby.?repository != variables.old.?standby.?repository ||
+        variables.new.?standby.?server != variables.old.?standby.?server ||
         variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
     - name: export
       expression: >-
@@ -1302,7 +1304,8 @@ spec:
     - name: repositories
       expression: >-
         ['backup', 'restore'].filter(field, variables.new[?field].orValue(null) != null &&
-        (variables.newSource || variables.newInstances || variables.new[?field] != variables.old[?field])).map(field, variables.new[field])
+        (variables.newSource || variables.newInstances || variables.new[?field] != variables.old[?field])).map(field, variables.new[field]) +
+        (variables.newUse && variables.new.?standby.?repository.orValue(null) != null ? [variables.new.standby.repository] : [])
     # The proxy uses its Secrets with the cluster's servers.
     - name: proxy
       expression: >-
@@ -1320,6 +1323,8 @@ spec:
           ? [variables.new.?credentials.?secretName.orValue(variables.unnamed), variables.new.?tls.?caSecretName.orValue(''),
              variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue(''),
              dyn(variables.generated)] : []) +
+        (variables.newUse ? [variables.new.?standby.?server.?secretName.orValue('')] : []) +
+        (variables.newUse || variables.new[?'import'] != variables.old[?'import'] ? [variables.new[?'import'].?secretName.orValue('')] : []) +
         [variables.instances.?certificateSecretName.orValue(''), variables.proxy.?certificateSecretName.orValue('')] +
         (variables.proxy.?accountSecretNames.orValue(null) == null ? [] : variables.proxy.?accountSecretNames.value()).map(s, dyn(s)) +
         (variables.instances.?initSql.orValue(null) == null ? [] : variables.instances.?initSql.value()).map(s, s.?secretName.orValue('')) +

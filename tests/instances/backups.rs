@@ -1,6 +1,6 @@
 //! Backups and restores on real pods, with a real S3 service.
 
-use std::{fs, net::Ipv4Addr};
+use std::fs;
 
 use baton::testing::{
     folder::Folder,
@@ -14,11 +14,10 @@ use crate::fixture::{
     condition, ensure, holds, items, small_spec, text, until,
 };
 
-/// The node's address, as in `dev/kubernetes/cluster.sh`.
-pub const NODE: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
+pub use crate::fixture::sites::NODE;
 
 /// Runs `kubectl baton`.
-fn plugin(cluster: &Cluster, words: &[&str]) -> Result<String, String> {
+pub fn plugin(cluster: &Cluster, words: &[&str]) -> Result<String, String> {
     attempt(env!("CARGO_BIN_EXE_baton"), &[&["kubectl", "--namespace", &cluster.namespace], words].concat(), "")
 }
 

@@ -6,6 +6,7 @@ mod load;
 pub mod nodes;
 mod observe;
 pub mod programs;
+pub mod sites;
 
 use std::{cell::RefCell, time::Instant};
 

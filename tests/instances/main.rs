@@ -25,6 +25,7 @@ mod replacement;
 mod scaling;
 mod smoke;
 mod sql_changes;
+mod standby;
 mod storage;
 mod throughput;
 mod updates;

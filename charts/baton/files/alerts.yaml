@@ -1034,3 +1034,25 @@ groups:
       description: Run kubectl baton backup, and schedule backups more often.
       runbook_url: docs/alerts.md#batonrestoretooslow
       summary: "{{ $labels.cluster }}: Restoring the latest state would take longer than spec.backup.restoreTimeLimit."
+  - alert: BatonStandbyNotReady
+    expr: >-
+      max by (cluster, reason) (baton_standby_problem{reason!~"Copying|Comparing"}) >
+      0
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      description: Read the condition StandbyReady and status.standby.wouldLose.
+      runbook_url: docs/alerts.md#batonstandbynotready
+      summary: "{{ $labels.cluster }}: The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the commits of the last baton_standby_lag_seconds."
+  - alert: BatonBothSidesWritable
+    expr: max by (cluster) (baton_standby_problem{reason="BothPrimary"}) > 0
+    for: 1m
+    labels:
+      severity: critical
+    annotations:
+      description: >-
+        Set spec.standby.role to Standby on the side that was replaced, or keep its
+        clients away.
+      runbook_url: docs/alerts.md#batonbothsideswritable
+      summary: "{{ $labels.cluster }}: The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept."

@@ -66,7 +66,7 @@ spec:
     - name: newUse
       expression: >-
         variables.newSource || variables.newInstances ||
-        {{- range list "credentials" "tls" "podSelector" "port" "discovery" "queries" "promotion.?lagQuery" "failover.?export" "backup" }}
+        {{- range list "credentials" "tls" "podSelector" "port" "discovery" "queries" "promotion.?lagQuery" "failover.?export" "backup" "standby.?repository" "standby.?server" }}
         variables.new.?{{ . }} != variables.old.?{{ . }} ||
         {{- end }}
         variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
@@ -77,7 +77,8 @@ spec:
     - name: repositories
       expression: >-
         ['backup', 'restore'].filter(field, variables.new[?field].orValue(null) != null &&
-        (variables.newSource || variables.newInstances || variables.new[?field] != variables.old[?field])).map(field, variables.new[field])
+        (variables.newSource || variables.newInstances || variables.new[?field] != variables.old[?field])).map(field, variables.new[field]) +
+        (variables.newUse && variables.new.?standby.?repository.orValue(null) != null ? [variables.new.standby.repository] : [])
     # The proxy uses its Secrets with the cluster's servers.
     - name: proxy
       expression: >-
@@ -95,6 +96,8 @@ spec:
           ? [variables.new.?credentials.?secretName.orValue(variables.unnamed), variables.new.?tls.?caSecretName.orValue(''),
              variables.new.?tls.?clientSecretName.orValue(''), variables.old.?credentials.?secretName.orValue(''),
              dyn(variables.generated)] : []) +
+        (variables.newUse ? [variables.new.?standby.?server.?secretName.orValue('')] : []) +
+        (variables.newUse || variables.new[?'import'] != variables.old[?'import'] ? [variables.new[?'import'].?secretName.orValue('')] : []) +
         [variables.instances.?certificateSecretName.orValue(''), variables.proxy.?certificateSecretName.orValue('')] +
         {{ include "baton.celList" "variables.proxy.?accountSecretNames" }}.map(s, dyn(s)) +
         {{ include "baton.celList" "variables.instances.?initSql" }}.map(s, s.?secretName.orValue('')) +

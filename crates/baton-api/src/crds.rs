@@ -77,6 +77,7 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
 /// Adds the fields of `T` to the schema of an object.
 fn add_fields<T: JsonSchema>(schema: &mut Value) {
     let settings = SchemaSettings::openapi3().with(|settings| settings.inline_subschemas = true);
+    let settings = settings.with_transform(kube::core::schema::StructuralSchemaRewriter);
     let mut added = settings.into_generator().into_root_schema_for::<T>().to_value();
     if let (Value::Object(fields), Value::Object(added)) = (&mut schema["properties"], added["properties"].take()) {
         fields.extend(added);

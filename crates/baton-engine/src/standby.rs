@@ -19,8 +19,7 @@ use baton_core::{
     },
 };
 
-/// The reason of the conditions that do not apply to a standby.
-const STANDBY: &str = "Standby";
+const STANDBY: &str = ClusterView::STANDBY;
 const REFUSAL: &str =
     "the cluster is a standby; Baton moves its head by itself, and `kubectl baton promote` makes it writable";
 
@@ -57,7 +56,8 @@ fn describe(view: &mut ClusterView, snapshot: &Snapshot, facts: &Facts<'_>) {
     let head = snapshot.primary.as_ref().filter(|addr| responds(addr));
     let others =
         snapshot.servers.keys().filter(|addr| snapshot.primary.as_ref() != Some(addr) && responds(addr)).count();
-    view.writer = snapshot.primary.clone().map(|server| Writer { server, epoch: facts.epoch, sure: head.is_some() });
+    // The proxy follows this writer. DNS names and other routes outside Kubernetes need a sure one: both sides may share them.
+    view.writer = snapshot.primary.clone().map(|server| Writer { server, epoch: facts.epoch, sure: false });
     if view.writable.value != Some(true) {
         view.writable = ConditionValue::new(Some(false), STANDBY, "the cluster is a standby, and serves only reads");
     }

@@ -3,6 +3,7 @@
 mod backups;
 mod instances;
 mod operator;
+mod standby;
 
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::{SignedDuration, Timestamp};
@@ -12,6 +13,7 @@ use self::{
     backups::{Backup, Repository, Restore, TestRestore},
     instances::{Load, Restart, Rollout, Sql},
     operator::{Logs, Recover, Report, Topology},
+    standby::{Promote, Recopy, Side},
 };
 use crate::{
     api::common::Duration,
@@ -65,6 +67,12 @@ pub(super) enum Command {
     Rollout(Rollout),
     /// Restart the instances one at a time, with one switchover, and print the progress.
     Restart(Restart),
+    /// Make a standby or an import writable, once its source has stopped its writes.
+    Promote(Promote),
+    /// Stop the writes of the primary side, and make it the standby of the other side.
+    Demote(Side),
+    /// Replace the instances of a standby or an import with a new copy of its source.
+    Recopy(Recopy),
     /// Request new passwords for the accounts that Baton generated.
     RotatePasswords {
         /// Name of the MysqlCluster.

@@ -43,7 +43,7 @@ use crate::{
     api::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec},
     controllers::{
         failover::records::{membership::membership, rebuild::rebuilds},
-        instances::members,
+        instances::{members, standby},
         proxy,
         quarantine::export_job::exported_servers,
         shards::{Shards, Term},
@@ -57,6 +57,7 @@ use crate::{
             policy::PromotionRule,
         },
         report::reason::Reason,
+        standby::topology::Mode,
     },
     k8s::{
         cache,
@@ -120,6 +121,8 @@ struct Fingerprint {
     registered: MysqlRegistrationSpec,
     recoveries: Recoveries,
     has_proxy_status: bool,
+    /// The effect of `status.standby`, if the cluster has one.
+    standby: Option<Option<Mode>>,
     problem: Option<String>,
     instances: (Option<Problem>, Option<Problem>, Option<PromotionRule>),
 }
@@ -381,6 +384,7 @@ impl Reconciler {
             recoveries: self.inputs.acts.borrow().clone().unwrap_or_default(),
             has_proxy_status: status
                 .is_some_and(|status| status.conditions.iter().any(|condition| condition.type_ == proxy::CONDITION)),
+            standby: status.filter(|status| status.standby.is_some()).map(standby::stored::mode),
             problem: outcome.as_ref().err().map(ToString::to_string),
             instances: (
                 members::without_servers(cluster),

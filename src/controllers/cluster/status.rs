@@ -108,7 +108,7 @@ impl StatusInput {
     }
 }
 
-pub(crate) fn is_finished(last: &FailoverSummary) -> bool {
+fn is_finished(last: &FailoverSummary) -> bool {
     [Phase::Succeeded, Phase::Failed, Phase::Refused].map(phase_name).contains(&last.phase.as_str())
 }
 

@@ -177,10 +177,6 @@ pub fn validate(
     policy.promotion.rules.extend(members::adoption_rule(cluster));
     // The other side of a standby replicates from this cluster, but is no part of it.
     policy.discovery.follow &= status.standby.is_none();
-    // The head of a standby moves without a switchover.
-    let leaves = |_: &_| !policy.forbids_writes();
-    let leaving =
-        pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.leaving.clone()?))).filter(leaves).collect();
     let semi_sync = status.semi_sync.as_ref().and_then(membership);
     if let Some(route) = routing::first_duplicate(&key_of(cluster), spec) {
         return Err(Invalid::RouteTwice(route));
@@ -198,7 +194,7 @@ pub fn validate(
         hooks: spec.hooks.clone(),
         routing: primary_service_config(spec),
         routes: ExternalRoutes { has_proxy_status, ..external_routes(&cluster.name_any(), spec) },
-        leaving,
+        leaving: pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.leaving.clone()?))).collect(),
         export: export_job::export_settings(spec, pods),
         saved: export_job::exported_servers(&status),
         rebuilds: rebuild::rebuilds(&status),

@@ -20,7 +20,10 @@ pub(crate) async fn primary(
     state: State<ClusterRegistry>,
     path: Path<(String, String, String)>,
 ) -> (StatusCode, &'static str) {
-    respond(&state.0, path.0, |view, server| view.writer.as_ref().is_some_and(|writer| writer.server == *server)).await
+    respond(&state.0, path.0, |view, server| {
+        !view.is_standby() && view.writer.as_ref().is_some_and(|writer| writer.server == *server)
+    })
+    .await
 }
 
 /// Handles `/clusters/NAMESPACE/NAME/replica/HOST:PORT`. Returns 200 if reads may be routed to the server, otherwise

@@ -119,7 +119,8 @@ async fn attempt(job: &Job<'_>, scratch: &mut Scratch, donor: &Server, confirmed
         Ok(_) => {}
     }
     manager.update(|state| state.report.clone = Some(CloneProgress { donor: address.clone(), percent: 0 }));
-    let limits = clone::Limits { size_field: "spec.backup.scratch.size", rate_mib: job.order.rate_mib };
+    let limits =
+        clone::Limits { size_field: "spec.backup.scratch.size", rate_mib: job.order.rate_mib, balanced: false };
     let cloned = Box::pin(clone::run(manager, scratch, &donor.0, limits)).await;
     manager.update(|state| state.report.clone = None);
     match cloned.map_err(|problem| Kind::SourceUnavailable.error(problem.message)) {

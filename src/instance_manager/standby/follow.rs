@@ -9,7 +9,7 @@ use super::{
     super::manager::Manager,
     archive,
     channel::{self, State},
-    current, follows, local, pause, phase, report,
+    current, follows, import, local, pause, phase, report,
     source::{self, Seen},
 };
 use crate::{
@@ -93,7 +93,11 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
     let (mut orders, mut follower) = (manager.standby.order.subscribe(), Follower::default());
     loop {
         let order = current(&mut orders).await;
-        if let Err(error) = Box::pin(follower.round(manager, &order)).await {
+        let round = async {
+            let _alone = manager.standby.channel.lock().await;
+            follower.round(manager, &order).await
+        };
+        if let Err(error) = Box::pin(round).await {
             tracing::warn!(%error, "failed to follow the source; retrying");
             let obstacle = error.code.map(|_| Reason::ApplyFailed.because(error.message));
             report(manager, |it| it.obstacle = obstacle.or(it.obstacle.take()));
@@ -153,7 +157,12 @@ impl Follower {
             goal: term.gtids.clone(),
             is_complete: false,
         });
-        if promotion.goal.is_none() && round.seen.is_newer_than(promotion.began) {
+        let is_fresh = round.seen.is_newer_than(promotion.began);
+        if let Some(import) = round.order.import.as_ref().filter(|import| !import.accepts_loss) {
+            let offer = round.seen.offers.available().next().filter(|_| is_fresh && round.seen.remains.is_final);
+            promotion.is_complete |= !import.compares && offer.is_some_and(|offer| offer.gtids == round.executed);
+            promotion.goal = None;
+        } else if promotion.goal.is_none() && is_fresh {
             promotion.goal = Some(round.seen.offers.gtids());
         }
         promotion.is_complete |= promotion.goal.as_ref().is_some_and(|goal| round.executed.contains(goal));
@@ -161,14 +170,16 @@ impl Follower {
     }
 
     /// Removes the channel and prepares the scheduled events, and then reports that the server can be promoted.
-    async fn finish(&mut self, Round { manager, order, executed, state, .. }: &Round<'_>) -> Result<(), SqlError> {
+    async fn finish(&mut self, Round { manager, order, executed, state, seen }: &Round<'_>) -> Result<(), SqlError> {
         match (state, &self.running) {
             (Some(state), Some(Running::Batch(goal))) if state.applies && !executed.contains(goal) => return Ok(()),
             (Some(state), _) => return channel::drain(manager, state, executed).await.map(drop),
             (None, _) if report(manager, |it| it.finished) => return Ok(()),
             (None, _) => self.running = None,
         }
-        if let Some(enabled) = order.side.as_ref().and_then(|side| side.events.as_ref()) {
+        if let Some(enabled) =
+            order.side.as_ref().and_then(|side| side.events.as_ref()).or(seen.remains.events.as_ref())
+        {
             local::set_events(manager, &order.accounts, enabled).await?;
         }
         report(manager, |it| (it.finished, it.route, it.obstacle) = (it.stored == order.side, None, None));
@@ -195,7 +206,7 @@ impl Follower {
         let route = route.map_err(Failure::Blocked)?;
         match (route, &round.order.server) {
             (Some(Route::Replication), Some(login)) => {
-                channel::start(manager, login, None).await?;
+                channel::start(manager, login, round.order.import.as_ref().map(import::filter).as_deref()).await?;
                 self.running = Some(Running::Replication(login.clone()));
             }
             (Some(Route::Repository), _) => Box::pin(self.start_batch(round, version)).await?,

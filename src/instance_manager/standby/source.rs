@@ -5,7 +5,12 @@ use std::{convert::Infallible, time::Duration};
 use jiff::Timestamp;
 use tokio::time::{Instant, timeout};
 
-use super::{super::manager::Manager, current, pause, phase, report};
+use super::{
+    super::manager::Manager,
+    current,
+    import::{Reader, Remains},
+    pause, phase, report,
+};
 use crate::{
     backup::{
         Error, Kind,
@@ -16,6 +21,7 @@ use crate::{
     },
     core::{
         instances::protocol::CloneRequest,
+        model::gtid::GtidSet,
         standby::{
             feed::{Offer, Offers},
             report::{Obstacle, Reason, Source},
@@ -40,6 +46,8 @@ pub(super) struct Seen {
     pub(super) offers: Offers,
     /// The source's history, and the sequence number at its end.
     pub(super) history: Option<(Opened, u64)>,
+    /// The state of the source of an import.
+    pub(super) remains: Remains,
     /// For the server and the repository: the start of the last attempt, and the state that the source published.
     attempts: [Option<Instant>; 2],
     sides: [Option<Side>; 2],
@@ -80,14 +88,17 @@ fn interval(order: &Order, usual: Duration) -> Duration {
 }
 
 async fn watch_server(manager: &Manager) -> Infallible {
-    let (mut orders, mut session) = (manager.standby.order.subscribe(), None);
+    let (mut orders, mut session, mut import) = (manager.standby.order.subscribe(), None, Reader::default());
     loop {
         let (order, began) = (current(&mut orders).await, Instant::now());
         let reading = match &order.server {
-            Some(login) => Some(within(Box::pin(read_server(login, &mut session)), &login.donor).await),
+            Some(login) => {
+                let import = order.import.is_some().then_some(&mut import);
+                Some(within(Box::pin(read_server(login, &mut session, import)), &login.donor).await)
+            }
             None => None,
         };
-        publish(manager, 0, began, reading, None);
+        publish(manager, 0, began, reading, |seen| seen.remains = import.remains.clone());
         pause(&mut orders, interval(&order, Duration::from_millis(400))).await;
     }
 }
@@ -104,7 +115,7 @@ async fn watch_repository(manager: &Manager) -> Infallible {
             }
             None => None,
         };
-        publish(manager, 1, began, reading, history);
+        publish(manager, 1, began, reading, |seen| seen.history = history);
         pause(&mut orders, interval(&order, Duration::from_secs(2))).await;
     }
 }
@@ -114,9 +125,9 @@ async fn within(read: impl Future<Output = Reading>, what: &str) -> Reading {
     timeout(Duration::from_millis(TIMEOUT_MS), read).await.unwrap_or_else(silent)
 }
 
-fn publish(manager: &Manager, index: usize, began: Instant, reading: Option<Reading>, history: Option<(Opened, u64)>) {
+fn publish(manager: &Manager, index: usize, began: Instant, reading: Option<Reading>, more: impl FnOnce(&mut Seen)) {
     manager.standby.seen.send_modify(|seen| {
-        seen.history = history.or(seen.history.take());
+        more(seen);
         seen.attempts[index] = Some(began);
         seen.sides[index] = reading.as_ref().and_then(|it| it.as_ref().ok()?.1.clone());
         let offer = if index == 0 { &mut seen.offers.server } else { &mut seen.offers.repository };
@@ -142,7 +153,11 @@ fn is_primary(side: Option<&Side>) -> bool {
 }
 
 /// Reads the source's server. `kept` holds the session between two readings.
-async fn read_server(login: &CloneRequest, kept: &mut Option<(CloneRequest, Session)>) -> Reading {
+async fn read_server(
+    login: &CloneRequest,
+    kept: &mut Option<(CloneRequest, Session)>,
+    import: Option<&mut Reader>,
+) -> Reading {
     let failed = |why: String| {
         let why = SqlError::other(why).without(&login.user, &login.password);
         Reason::SourceUnavailable.because(format!("failed to read from {}: {why}", login.donor))
@@ -157,15 +172,23 @@ async fn read_server(login: &CloneRequest, kept: &mut Option<(CloneRequest, Sess
         }
     };
     let until_us = Timestamp::now().as_microsecond();
-    let mut rows = async |text| {
-        session.text_rows("a query on the source", text, TIMEOUT_MS).await.map_err(|error| failed(error.to_string()))
+    let ([purged, gtids], side) = match import {
+        Some(reader) => (reader.read(&mut session).await.map_err(failed)?, None),
+        None => read_side(&mut session).await.map_err(failed)?,
     };
-    let side = Signal::parse(&rows(SIGNAL).await?).map(|signal| signal.side);
-    let sets = local::first(rows(SOURCE).await?).map_err(|error| failed(error.message))?;
-    let [purged, gtids] = sets.map(|text: String| text.parse().map_err(|error| failed(format!("{error}"))));
     let (version, is_primary) = (Some(session.version), is_primary(side.as_ref()));
     *kept = Some((login.clone(), session));
-    Ok((Offer { gtids: gtids?, purged: purged?, until_us, version, is_primary }, side))
+    Ok((Offer { gtids, purged, until_us, version, is_primary }, side))
+}
+
+/// Returns the purged transactions of the other side's server, all of its transactions, and the side's state.
+async fn read_side(session: &mut Session) -> Result<([GtidSet; 2], Option<Side>), String> {
+    let mut rows =
+        async |text| session.text_rows("a query on the source", text, TIMEOUT_MS).await.map_err(|it| it.to_string());
+    let side = Signal::parse(&rows(SIGNAL).await?).map(|signal| signal.side);
+    let sets = local::first(rows(SOURCE).await?).map_err(|error| error.message)?;
+    let [purged, gtids] = sets.map(|text: String| text.parse().map_err(|error| format!("{error}")));
+    Ok(([purged?, gtids?], side))
 }
 
 /// Reads the head of the source's archive. `kept` holds the history between two readings, and `read` gets

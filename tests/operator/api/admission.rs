@@ -199,6 +199,12 @@ fn references_of_pods(name: &str) -> Vec<(&'static str, Value)> {
         ("secrets", instances(json!({ "initSql": [{ "secretName": name }] }))),
         ("configmaps", instances(json!({ "initSql": [{ "configMapName": name }] }))),
     ];
+    let with = |section: Value| merged(instances(json!({})), section);
+    let server = json!({ "host": "db.example", "secretName": name });
+    all.push(("secrets", with(json!({ "standby": { "role": "Standby", "server": server } }))));
+    all.push(("secrets", with(json!({ "import": server }))));
+    let source = |repository: &Value| with(json!({ "standby": { "role": "Standby", "repository": repository } }));
+    all.extend(repositories.iter().map(|(resource, it)| (*resource, source(it))));
     for field in ["backup", "restore"] {
         all.extend(
             repositories.iter().map(|(resource, it)| (*resource, merged(instances(json!({})), json!({ field: it })))),
@@ -237,8 +243,8 @@ fn every_reference_in_the_crds_is_tested_against_the_policies() {
         let schema = json!(crd.spec.versions[0].schema);
         naming_fields(&schema["openAPIV3Schema"]["properties"]["spec"], &crd.spec.names.kind, &mut declared);
     }
-    // Baton's own clusters, StorageClasses, and parts of a hook's pod.
-    let no_access = [".clusterName", ".className", ".containerName", ".volumeName"];
+    // Baton's own clusters, StorageClasses, parts of a hook's pod, and names in certificates.
+    let no_access = [".clusterName", ".className", ".containerName", ".volumeName", ".tlsName"];
     declared.retain(|path| !no_access.iter().any(|end| path.ends_with(end)));
     // These have their own cases, here and in `admission_instances`.
     let others = [

@@ -70,6 +70,9 @@ pub enum Cause {
     /// The pod is deleted, but its kubelet has not stopped it.
     #[doc(hidden)]
     PodNotStopped,
+    /// The source of `spec.import` cannot be copied.
+    #[doc(hidden)]
+    ImportFailed,
     /// A cause that a newer instance manager reports.
     #[serde(other)]
     Unknown,

@@ -211,6 +211,17 @@ impl ClusterView {
     pub fn primary_accepts_clients(&self) -> bool {
         self.writable.value == Some(true) || self.writable.reason == Self::COMMITS_WAIT
     }
+
+    /// The reason of the conditions that do not apply to a standby.
+    #[doc(hidden)]
+    pub const STANDBY: &str = "Standby";
+
+    /// Returns whether the primary is the read-only head of a standby.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_standby(&self) -> bool {
+        self.writable.reason == Self::STANDBY
+    }
 }
 
 // Former names, kept so that programs written for earlier releases still compile.

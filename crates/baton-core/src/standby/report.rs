@@ -59,6 +59,8 @@ pub enum Route {
 pub enum Reason {
     /// The first copy has not finished.
     Copying,
+    /// The first copy has failed, and is repeated.
+    CopyFailed,
     /// The source cannot be read.
     SourceUnavailable,
     /// The source has other data.

@@ -118,7 +118,7 @@ fn has_backlog(seen: &Observation, channel: &Channel) -> bool {
 fn attach(snapshot: &Snapshot, policy: &Policy, (addr, seen): Server<'_>, (head_addr, head): Server<'_>) -> Step {
     // A server that is ahead waits until the head has caught up.
     let able = head.channels.is_empty()
-        && !seen.executed.is_empty()
+        && seen.executed.is_empty() == head.executed.is_empty()
         && candidate::cannot_follow(seen, head, &head.executed).is_none();
     let follows =
         |channel: &Channel| snapshot.source_of(channel) == Some(head_addr) && !misses(addr, channel, head_addr, policy);

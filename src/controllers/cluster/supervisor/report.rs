@@ -245,7 +245,7 @@ impl StatusReporter {
         if self.failed.as_ref().is_some_and(|(_, at)| at.elapsed() < ROUTING_RETRY) {
             return;
         }
-        let primary = view.primary.as_ref().filter(|_| view.primary_accepts_clients());
+        let primary = view.primary.as_ref().filter(|_| view.primary_accepts_clients() || view.is_standby());
         let newest = engine.map(|engine| engine.view.clone());
         let still_primary = move || {
             let view = newest.as_ref().map(|newest| newest.borrow());

@@ -74,8 +74,10 @@ impl Gauge {
             (Some(Source::Import(_)), Phase::Primary) => {
                 Ok(("Imported", "the import has ended; remove spec.import".to_owned()))
             }
+            _ if side.phase != Phase::Primary && is_writable(inputs) => Err(Reason::ChangingSides
+                .because("a server still accepts writes; if that lasts, check the condition Stalled")),
             (Some(_), _) if let Some(problem) = &routes.problem => Err(unavailable(problem)),
-            (Some(_), Phase::Copying) => Err(copying(rollout)),
+            (Some(_), Phase::Copying) => Err(copying(inputs, rollout)),
             (Some(_), Phase::Demoting) => Err(demoting(inputs)),
             (Some(spec), Phase::Primary) => self.of_primary(inputs, spec, &side, now),
             (Some(spec), _) => self.of_standby(inputs, spec, &side, status),
@@ -87,7 +89,7 @@ impl Gauge {
         if let Some(before) = before.filter(|it| is_brief && it.reason == "Following" && !side.wants_primary) {
             return DesiredCondition::new(STANDBY_READY, Truth::True, &before.reason, &before.message);
         }
-        self.show(inputs, &side, verdict.is_ok(), status, now);
+        self.show(inputs, &side, status, now);
         match verdict {
             Ok((reason, message)) => DesiredCondition::new(STANDBY_READY, Truth::True, reason, &message),
             Err(Obstacle { reason, mut message }) => {
@@ -106,7 +108,7 @@ impl Gauge {
         self.missing = report.and_then(|it| Some(it.source.as_ref()?.gtids.subtract(&it.executed).count()));
     }
 
-    fn show(&mut self, inputs: &Inputs<'_>, side: &Side, is_ready: bool, status: &mut StandbyStatus, now: Timestamp) {
+    fn show(&mut self, inputs: &Inputs<'_>, side: &Side, status: &mut StandbyStatus, now: Timestamp) {
         let report = inputs.head_report().filter(|_| matches!(side.phase, Phase::Standby | Phase::Promoting));
         status.route = report.and_then(|it| it.route).map(|route| format!("{route:?}"));
         let step =
@@ -114,8 +116,10 @@ impl Gauge {
         if step.is_none() || step >= status.lag_seconds || now.duration_since(self.needed_at) >= STEADY {
             (status.lag_seconds, self.needed_at) = (step, now);
         }
+        let is_recent = self.lag_s <= inputs.cluster.source.as_ref().map(Source::max_lag_s);
+        let follows = is_recent && report.is_some_and(|it| it.obstacle.is_none());
         let until =
-            self.current.filter(|_| !is_ready).and_then(|time| Timestamp::from_second(time.as_second()).ok()).map(Time);
+            self.current.filter(|_| !follows).and_then(|time| Timestamp::from_second(time.as_second()).ok()).map(Time);
         let is_due = until.is_none() || status.current_until.is_none() || now.duration_since(self.written_at) >= STEADY;
         if is_due && until != status.current_until {
             (status.current_until, self.written_at) = (until, now);
@@ -178,7 +182,8 @@ impl Gauge {
                 Reason::Comparing.because("the data is compared with the source once it has caught up")
             }
             () if spec.is_import() && side.wants_primary && !report.finished => Reason::SourceWritable
-                .because("the promotion waits until the source has read_only on, and all of its transactions have arrived"),
+                .because("the promotion waits until the source has read_only on, replicates from no other server, and commits \
+                 nothing more"),
             () if side.phase == Phase::Promoting => Reason::ChangingSides.because("applying the source's last transactions"),
             () if side.wants_primary => Reason::SourceWritable.because(format!(
                 "the other side is the primary; set role Standby there, or here if that is intended; if it is lost, {accept}"
@@ -193,13 +198,19 @@ impl Gauge {
     }
 }
 
+fn is_writable(inputs: &Inputs<'_>) -> bool {
+    inputs.state.instances.iter().any(|instance| instance.report.as_ref().is_some_and(|report| report.writable))
+}
+
 fn unavailable(message: &str) -> Obstacle {
     Reason::SourceUnavailable.because(message)
 }
 
-fn copying(rollout: Option<&RolloutStatus>) -> Obstacle {
-    let problem = rollout.and_then(|it| it.problem.as_ref());
-    Reason::Copying.because(problem.map_or("copying the source; see status.rollout.progress", |it| &it.message))
+fn copying(inputs: &Inputs<'_>, rollout: Option<&RolloutStatus>) -> Obstacle {
+    let reported =
+        inputs.reports().find_map(|report| report.obstacle.clone().filter(|it| it.reason == Reason::CopyFailed));
+    let problem = rollout.and_then(|it| it.problem.as_ref()).map(|it| Reason::CopyFailed.because(&it.message));
+    reported.or(problem).unwrap_or_else(|| Reason::Copying.because("copying the source; see status.rollout.progress"))
 }
 
 fn demoting(inputs: &Inputs<'_>) -> Obstacle {

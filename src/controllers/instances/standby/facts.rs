@@ -6,8 +6,8 @@ use super::{
 };
 use crate::{
     backup::standby::event_hash,
-    controllers::cluster::status::is_finished,
     core::{
+        failover::recovery::Phase as RecoveryPhase,
         instances::state::{Instance, Membership, State},
         model::{gtid::GtidSet, id::ServerAddr},
         standby::{
@@ -18,6 +18,7 @@ use crate::{
             topology,
         },
     },
+    telemetry::metrics::phase_name,
 };
 
 /// The observations of one reconciliation.
@@ -129,7 +130,9 @@ impl<'a> Inputs<'a> {
 
     /// Returns the final transactions of a demoted primary, or the reason why they are not known yet.
     pub(super) fn fenced(&self) -> Result<GtidSet, String> {
-        let view = self.settled_view().filter(|_| self.cluster.status.last_failover.as_ref().is_none_or(is_finished));
+        let ends = [RecoveryPhase::Succeeded, RecoveryPhase::Failed, RecoveryPhase::Refused].map(phase_name);
+        let last = self.cluster.status.last_failover.as_ref();
+        let view = self.settled_view().filter(|_| last.is_none_or(|last| ends.contains(&last.phase.as_str())));
         let state = &view.ok_or("a recovery is running, or the servers have not been probed")?.state;
         topology::final_set(&state.snapshot, &state.policy)
     }

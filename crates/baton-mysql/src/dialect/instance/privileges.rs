@@ -23,7 +23,7 @@ pub const OPERATIONS: &str = "RELOAD, BACKUP_ADMIN, SERVICE_CONNECTION_ADMIN";
 pub const REPLICATION: &str = "REPLICATION SLAVE, REPLICATION CLIENT, SYSTEM_USER";
 
 /// The privileges with which the other side of a standby clones, replicates and reads this side's state.
-const STANDBY: &str = "REPLICATION SLAVE, REPLICATION CLIENT, BACKUP_ADMIN, SELECT, SYSTEM_USER";
+const STANDBY: &str = "REPLICATION SLAVE, REPLICATION CLIENT, BACKUP_ADMIN, PROCESS, SELECT, SYSTEM_USER";
 
 /// An account's global privileges, each with whether the account has `GRANT OPTION` for it.
 pub type Held = BTreeMap<String, bool>;

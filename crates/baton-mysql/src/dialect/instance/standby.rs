@@ -21,6 +21,10 @@ pub const SOURCE: &str = "SELECT @@global.gtid_purged, CONCAT_WS(',', @@global.g
     (SELECT NULLIF(RECEIVED_TRANSACTION_SET, '') FROM performance_schema.replication_connection_status \
     WHERE CHANNEL_NAME = ''))";
 
+/// Selects whether a source applies transactions from another server, which `read_only` does not stop.
+pub const SOURCE_REPLICATES: &str =
+    "SELECT COUNT(*) > 0 FROM performance_schema.replication_applier_status WHERE SERVICE_STATE = 'ON'";
+
 /// Selects whether the server is free to follow the source, that is read-only and no replica within its cluster, and
 /// its `gtid_executed`.
 pub const LOCAL: &str = "SELECT @@global.read_only AND NOT EXISTS (SELECT 1 FROM \

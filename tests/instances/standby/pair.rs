@@ -1,0 +1,180 @@
+//! Two sides with the same namespace and name, and writers that use whichever side is writable.
+
+use std::{
+    cell::RefCell,
+    time::{Duration, Instant},
+};
+
+use baton::{
+    core::model::{gtid::GtidSet, id::ServerAddr},
+    testing::{
+        history::History,
+        writers::{Config, Writers, check},
+    },
+};
+use serde_json::{Value, json};
+
+use crate::{
+    backups::plugin,
+    fixture::{
+        Cluster,
+        commands::RUNTIME,
+        condition, ensure, holds,
+        sites::{EAST, Link, Located, NODE, WEST},
+        text, until,
+    },
+};
+
+pub const READY: &str = "StandbyReady";
+
+pub struct Pair {
+    /// Fields are dropped in this order, and the writers must end first.
+    running: RefCell<Option<(Config, Writers)>>,
+    finished: RefCell<Vec<(Config, History)>>,
+    /// The writers' way to the west. They run in the east.
+    clients: Link,
+    pub east: Located,
+    pub west: Located,
+}
+
+impl Pair {
+    pub fn new(topic: &str) -> Self {
+        let (east, west, clients) = (Located::new(&EAST, topic), Located::new(&WEST, topic), Link::new(&EAST, &WEST));
+        Self { running: RefCell::default(), finished: RefCell::default(), clients, east, west }
+    }
+
+    pub fn case(&self, heading: &str) {
+        self.east.case(heading);
+    }
+
+    /// Starts writers that try these sides in turn.
+    pub fn write_to(&self, sides: &[&Located]) {
+        self.stop_writers();
+        let address = |side: &&Located| match std::ptr::eq(side.site, self.east.site) {
+            true => self.east.service(),
+            false => {
+                self.clients.lead_to(&self.west.service().to_string());
+                ServerAddr::new(&NODE.to_string(), self.clients.port).unwrap()
+            }
+        };
+        let addresses = sides.iter().map(address).collect();
+        let timeout = Duration::from_millis(500);
+        let config = Config { addresses, connect_timeout: timeout, ..self.east.light_load() };
+        let writers = RUNTIME.block_on(Writers::start(config.clone())).unwrap();
+        self.running.replace(Some((config, writers)));
+        self.writes();
+    }
+
+    pub fn writes(&self) {
+        EAST.enter();
+        let running = self.running.borrow();
+        assert!(RUNTIME.block_on(running.as_ref().unwrap().1.acknowledged(10, Duration::from_secs(120))), "no writes");
+    }
+
+    /// Stops the writers, and keeps their history.
+    pub fn stop_writers(&self) {
+        let stopped = self.take_writers();
+        self.finished.borrow_mut().extend(stopped);
+    }
+
+    /// Stops the writers, and returns their history instead of keeping it.
+    pub fn take_writers(&self) -> Option<(Config, History)> {
+        EAST.enter();
+        self.running.take().map(|(config, writers)| (config, RUNTIME.block_on(writers.stop())))
+    }
+
+    /// Changes the sides under writers. Asserts that the sides never confirmed writes at the same time, and that no row
+    /// is lost. Prints the pause.
+    pub fn change_sides(&self, from: &Located, to: &Located, request: impl FnOnce()) {
+        self.write_to(&[from, to]);
+        request();
+        wait_for_primary(to);
+        self.writes();
+        self.stop_writers();
+        let gaps = self.finished.borrow().last().unwrap().1.gaps();
+        assert_eq!(gaps.len(), 1, "exactly one other server must have confirmed writes: {gaps:?}");
+        println!("   figure: {:.0} ms from the last write on one side to the first on the other", gaps[0].gap_ms);
+        self.assert_in_step(to, from);
+    }
+
+    /// Stops the writers. Asserts that every instance of both sides has every confirmed row, and that the standby has
+    /// exactly the primary's transactions.
+    pub fn assert_in_step(&self, primary: &Located, standby: &Located) {
+        self.stop_writers();
+        standby.wait_for_reason(READY, "Following");
+        for side in [primary, standby] {
+            side.settle();
+            for instance in side.instances() {
+                until("the primary's transactions", || {
+                    let wanted = executed(primary, &primary.primary());
+                    let has = executed(side, &instance);
+                    ensure(has == wanted, format!("{instance} has {} too many", has.subtract(&wanted).count()))
+                });
+                let address = side.address(&instance).parse().unwrap();
+                self.finished.borrow().iter().for_each(|load| assert_eq!(lost(&address, load), 0, "{instance}"));
+            }
+        }
+    }
+}
+
+/// Returns the number of confirmed rows that a server of the current site lacks.
+pub fn lost(server: &ServerAddr, (config, history): &(Config, History)) -> usize {
+    let verdict = RUNTIME.block_on(Box::pin(check(config, server, history))).unwrap();
+    assert!(verdict.acknowledged > 0 && verdict.unexpected.is_empty(), "{verdict:?}");
+    verdict.lost.len()
+}
+
+pub fn executed(side: &Cluster, instance: &str) -> GtidSet {
+    side.sql(instance, "SELECT @@global.gtid_executed").replace("\\n", "").parse().unwrap()
+}
+
+pub fn standby(side: &Cluster) -> Value {
+    side.status()["standby"].take()
+}
+
+pub fn head(side: &Cluster) -> String {
+    text(&standby(side)["head"])
+}
+
+pub fn set_role(side: &Cluster, role: &str) {
+    side.patch(&json!({ "standby": { "role": role } }));
+}
+
+pub fn wait_for_primary(side: &Cluster) {
+    side.wait("a writable side", |it| it["status"]["standby"]["phase"] == "Primary" && holds(it, "Writable"));
+}
+
+pub fn assert_read_only(side: &Cluster) {
+    side.assert_everywhere("SELECT @@global.super_read_only", "1");
+    assert_eq!(condition(&side.object(), "Writable")["reason"], "Standby");
+}
+
+/// Promotes a side without its source, and prints the time that this took.
+pub fn force(side: &Cluster) {
+    assert!(plugin(side, &["promote", "shop", "--accept-data-loss"]).unwrap_err().contains("--yes"));
+    let began = Instant::now();
+    println!("{}", plugin(side, &["promote", "shop", "--accept-data-loss", "--yes"]).unwrap());
+    println!("   figure: {} ms for the promotion after a disaster", began.elapsed().as_millis());
+}
+
+/// Replaces the instances of a standby, and checks that their claims are kept.
+pub fn recopy(side: &Cluster) {
+    let old = side.instances();
+    plugin(side, &["recopy", "shop", "--yes"]).unwrap();
+    side.wait("a new copy", |it| it["status"]["standby"]["phase"] == "Copying");
+    side.wait_for_reason(READY, "Following");
+    side.settle();
+    assert!(side.instances().is_disjoint(&old));
+    old.iter().for_each(|claim| side.assert_retained(claim, "copied its source again"));
+}
+
+/// Prints the longest of some times from a commit on the primary to its arrival on the standby's head.
+pub fn measure_lag(primary: &Located, standby: &Located) {
+    let (source, head) = (primary.primary(), head(standby));
+    let lag = |_| {
+        let (gtids, began) = (executed(primary, &source), Instant::now());
+        assert_eq!(standby.sql(&head, &format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{gtids}', 120)")), "0");
+        began.elapsed()
+    };
+    println!("   figure: {} ms of lag at most, with the start of a client", (0..5).map(lag).max().unwrap().as_millis());
+}
