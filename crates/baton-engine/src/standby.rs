@@ -46,7 +46,9 @@ pub(crate) fn restrict(mut decision: Decision, snapshot: &Snapshot, facts: &Fact
         Some(_) if duties.is_empty() => Next::Answer(Answer::Refuse(REFUSAL.to_owned())),
         _ => Next::Duties(duties),
     };
-    (decision.record, decision.put_off, decision.outlook) = (None, None, RepairPlan::default());
+    (decision.put_off, decision.outlook) = (None, RepairPlan::default());
+    // The proof that a demoted primary has every commit relies on its semi-sync membership.
+    decision.record.take_if(|_| policy.instances.standby != Some(Mode::Demoting));
     describe(&mut decision.view, snapshot, facts);
     decision
 }
@@ -73,4 +75,55 @@ fn describe(view: &mut ClusterView, snapshot: &Snapshot, facts: &Facts<'_>) {
     let (message, lost, would_promote, candidates) = (message.to_owned(), None, None, Vec::new());
     view.readiness = Readiness { ready, reason, message, lost, would_promote, candidates };
     (view.held_back, view.expected_failover_s) = (None, None);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        decide::decide,
+        facts::{Desired, History},
+    };
+    use baton_core::{
+        model::{id::Epoch, observation::FailureKind},
+        testing::snapshot::{Cluster, policy},
+    };
+
+    /// Decides after the state of the servers has lasted for some seconds. A user asks to make the primary writable.
+    fn decision(cluster: &mut Cluster, standby: Option<Mode>) -> Decision {
+        for _ in 0..8 {
+            cluster.look();
+            cluster.advance(1000);
+        }
+        let mut policy = policy();
+        policy.instances.standby = standby;
+        let (desired, history) = (&Desired::new(policy, None, Epoch(1)), &History::default());
+        let (request, recovering, readers) = (None, None, None);
+        let facts =
+            Facts { desired, history, epoch: Epoch(1), opening: true, request, recovering, relocations: &[], readers };
+        decide(&cluster.look(), &facts)
+    }
+
+    #[test]
+    fn read_only_primary_of_a_standby_stays_read_only_and_gets_no_outside_route() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        let settings = &mut cluster.server("p").observation.settings;
+        (settings.read_only, settings.super_read_only) = (true, true);
+        assert!(matches!(decision(&mut cluster, None).next, Next::Reopen(_)));
+        for mode in [Mode::Demoting, Mode::Standby(None)] {
+            let Decision { next, view, .. } = decision(&mut cluster, Some(mode));
+            assert!(matches!(next, Next::Duties(_)), "{next:?}");
+            assert!(view.is_standby() && view.analyses.is_empty() && view.writer.is_some_and(|writer| !writer.sure));
+        }
+    }
+
+    #[test]
+    fn dead_primary_is_failed_over_during_a_demotion_but_not_in_a_standby() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        cluster.fail("p", FailureKind::Refused);
+        ["r1", "r2"].into_iter().for_each(|name| cluster.lose_source(name));
+        assert!(matches!(decision(&mut cluster, Some(Mode::Demoting)).next, Next::Failover(_)));
+        assert!(matches!(decision(&mut cluster, Some(Mode::Standby(None))).next, Next::Duties(_)));
+    }
 }

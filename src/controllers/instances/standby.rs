@@ -9,7 +9,7 @@ mod recopy;
 pub(super) mod source;
 pub(crate) mod stored;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -46,7 +46,9 @@ use crate::{
 /// Time to the next reconciliation while the sides change, and otherwise.
 const INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 /// Time after the last step of a change of sides from which the longer interval applies.
-const CHANGE: Duration = Duration::from_secs(120);
+const CHANGE: Duration = Duration::from_secs(60);
+/// Interval at which an unchanged order is sent again.
+const RESEND: Duration = Duration::from_secs(30);
 
 /// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
 #[derive(Default)]
@@ -54,6 +56,8 @@ pub(super) struct StandbyController {
     routes: source::Cache,
     gauge: Gauge,
     exporter: Exporter,
+    /// The order that each instance has, and the time at which it was sent.
+    sent: BTreeMap<u32, (Order, Instant)>,
     /// The persisted state, and the time since which it is unchanged.
     steady_since: Option<(Side, Instant)>,
 }
@@ -133,14 +137,8 @@ impl StandbyController {
 
     /// Tells the managers the persisted state, and reports it. A manager that does not respond gets it the next time.
     pub(super) async fn execute(&mut self, executor: &Executor<'_>) {
-        let (cluster, state, shared) = (executor.cluster, executor.state, executor.shared);
-        let send = async |instance: &Instance| {
-            let Some(order) = order(executor, instance).filter(|_| shared.leads()) else { return };
-            if let Err(error) = executor.send(instance.number, ORDER, &order).await {
-                tracing::debug!(%error, "failed to send the state of the standby");
-            }
-        };
-        join_all(state.instances.iter().map(send).collect::<Vec<_>>()).await;
+        let (cluster, shared) = (executor.cluster, executor.shared);
+        Box::pin(self.send_orders(executor)).await;
         Box::pin(self.exporter.advance(executor)).await;
 
         let (side, before) = (cluster.side(), self.steady_since.take());
@@ -162,6 +160,25 @@ impl StandbyController {
         }
         .emit(&shared.metrics);
         self.steady_since = side.map(|side| before.filter(|(last, _)| *last == side).unwrap_or((side, Instant::now())));
+    }
+
+    /// Sends each manager its order, unless it has it. A manager that has restarted has not checked the source.
+    async fn send_orders(&mut self, executor: &Executor<'_>) {
+        let sent = std::mem::take(&mut self.sent);
+        let send = async |instance: &Instance| {
+            let order = order(executor, instance).filter(|_| executor.shared.leads())?;
+            let is_checked = instance.report.as_ref()?.standby.as_ref()?.checked;
+            let known =
+                sent.get(&instance.number).filter(|(last, at)| is_checked && *last == order && at.elapsed() < RESEND);
+            if let Some((_, at)) = known {
+                return Some((instance.number, (order, *at)));
+            }
+            let result = executor.send(instance.number, ORDER, &order).await;
+            result.inspect_err(|error| tracing::debug!(%error, "failed to send the state of the standby")).ok()?;
+            Some((instance.number, (order, Instant::now())))
+        };
+        let all = join_all(executor.state.instances.iter().map(send).collect::<Vec<_>>()).await;
+        self.sent = all.into_iter().flatten().collect();
     }
 
     /// Returns the longest time to the next reconciliation.
