@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     catalog::{Table, TableName},
-    connection::{Action, Connection, QUICK, Record, SCAN},
+    connection::{Action, Connection, Record, SCAN},
     error::{Error, ErrorKind, Result},
     progress::{Progress, Reporter},
     ranges::{Piece, Queue},
@@ -154,8 +154,7 @@ async fn work<'a>(
 ) -> Result<Vec<(&'a TableName, Outcome)>> {
     let mut outcomes = Vec::new();
     while let Some(piece) = queue.next(&mut source).await? {
-        let outcome = compare_piece(&mut source, &mut local, &piece).await?;
-        local.execute(Action::new("release a metadata lock", QUICK), sql::locks::RELEASE_TABLES).await?;
+        let outcome = compare_piece(&mut source, &mut local, &piece, true).await?;
         reporter.update(|progress| progress.rows += outcome.source);
         queue.finish(&mut source, &piece, outcome.source).await?;
         outcomes.push((&piece.table.name, outcome));
@@ -164,16 +163,19 @@ async fn work<'a>(
     Ok(outcomes)
 }
 
+/// `source` is a session of a snapshot. `local_is_snapshot` states whether `local` is one too.
 pub(crate) async fn compare_piece(
     source: &mut Connection,
     local: &mut Connection,
     piece: &Piece<'_>,
+    local_is_snapshot: bool,
 ) -> Result<Outcome> {
-    let query = [sql::rows::checksum(piece.table, &piece.range, source.version.series() == (5, 7))];
-    let what = format!("compute a checksum of {}", piece.table.name);
-    let action = Action::confidential(&what, SCAN);
-    let (source, local): (Record, Record) = tokio::try_join!(source.last(action, &query), local.last(action, &query))?;
-    Ok(Outcome { source: source.number(0), local: local.number(0), equal: source == local })
+    let query = sql::rows::checksum(piece.table, &piece.range, source.version.series() == (5, 7));
+    let (what, releasing) = (format!("compute a checksum of {}", piece.table.name), sql::locks::then_release(&query));
+    let (action, local_query) = (Action::confidential(&what, SCAN), if local_is_snapshot { &releasing } else { &query });
+    let (source, local) = tokio::try_join!(source.first(action, &releasing), local.first(action, local_query))?;
+    let count = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.number(0));
+    Ok(Outcome { source: count(&source), local: count(&local), equal: source.is_some() && source == local })
 }
 
 #[cfg(test)]

@@ -240,6 +240,17 @@ impl Connection {
         Ok(rows.into_iter().flatten().next().unwrap_or_default())
     }
 
+    /// Runs a query, which other statements may follow, and returns its first row.
+    pub(crate) async fn first(&mut self, action: Action<'_>, text: &str) -> Result<Option<Record>> {
+        let conn = &mut self.conn;
+        let work = async move {
+            let mut response = conn.query_iter(text).await?;
+            let row = response.next().await?;
+            response.drop_result().await.map(|()| row.map(Record::from))
+        };
+        action.run(self.side, work).await
+    }
+
     pub(crate) async fn execute(&mut self, action: Action<'_>, text: impl AsRef<[u8]>) -> Result<Written> {
         action.run(self.side, self.conn.query_drop(text.as_ref())).await?;
         Ok(Written { rows: self.conn.affected_rows(), warned: self.conn.get_warnings() > 0 })
@@ -282,7 +293,8 @@ impl Rows<'_> {
                     return Ok(false);
                 }
             }
-            Ok(true)
+            // A later statement of the request can still fail.
+            result.next().await.map(|_| true)
         };
         self.action.run(self.side, work).await
     }

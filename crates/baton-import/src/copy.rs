@@ -97,8 +97,10 @@ async fn run(
         local.execute(Action::new("disable the redo log", SCAN), sql::target::DISABLE_REDO_LOG).await?;
         let mut notes = accounts::create(&mut local, &catalog.accounts).await?;
         definitions::create_tables(&mut local, &catalog, selection).await?;
-        definitions::create_routines_and_views(&mut local, &catalog).await?;
-        notes.extend(accounts::grant(&mut local, &catalog.accounts).await?);
+        definitions::create_routines(&mut local, &catalog).await?;
+        let mut grants = accounts::Grants::plan(&mut local, &catalog.accounts).await?;
+        definitions::create_views(&mut local, &catalog, &mut grants).await?;
+        notes.extend(grants.finish(&mut local).await?);
         let queue = Queue::new(&catalog.tables, vec![releaser], reporter);
         let mut tasks = Vec::new();
         for reader in workers {

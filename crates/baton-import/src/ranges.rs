@@ -7,11 +7,11 @@ use tokio::sync::Mutex;
 
 use crate::{
     catalog::{KeyType, Table},
-    connection::{Action, Connection, QUICK, Record, SCAN},
+    connection::{Action, Connection, Record, SCAN},
     error::{Error, ErrorKind, Result},
     progress::{Phase, Reporter},
     snapshot::Releaser,
-    sql,
+    sql::{self, locks::then_release},
 };
 
 /// Intended size of a range, in bytes.
@@ -86,7 +86,7 @@ impl<'a> Queue<'a> {
         if let Some(rows) = rows_per_range(table) {
             let (what, query) =
                 (format!("split {}", table.name), sql::rows::next_bound(table, cursor.after.as_ref(), rows));
-            through = worker.rows(Action::confidential(&what, SCAN), &query).await?.pop();
+            through = worker.first(Action::confidential(&what, SCAN), &then_release(&query)).await?;
         }
         if through.is_some() && through == cursor.after {
             return Err(unordered(table));
@@ -98,7 +98,7 @@ impl<'a> Queue<'a> {
         Ok(Some(Piece { index, table, range: Range { after, through } }))
     }
 
-    /// Records that `worker` has read the `rows` rows of a piece, and releases its metadata lock.
+    /// Records that `worker` has read the `rows` rows of a piece. Releases the table after its last piece.
     pub(crate) async fn finish(&self, worker: &mut Connection, piece: &Piece<'_>, rows: u64) -> Result<()> {
         let tally = {
             let tally = &mut self.tallies.lock().await[piece.index];
@@ -109,11 +109,11 @@ impl<'a> Queue<'a> {
         // For some collations and invalid dates, comparisons disagree with the order of the index.
         if done && tally.started > 1 && table.range_key().any(|column| column.key_type() != Some(KeyType::Number)) {
             let what = format!("count the rows of {}", table.name);
-            if worker.last(Action::new(&what, SCAN), &[sql::rows::count(table)]).await?.number(0) != tally.rows {
+            let count = worker.first(Action::new(&what, SCAN), &then_release(&sql::rows::count(table))).await?;
+            if count.map(|record| record.number(0)) != Some(tally.rows) {
                 return Err(unordered(table));
             }
         }
-        worker.execute(Action::new("release a metadata lock", QUICK), sql::locks::RELEASE_TABLES).await?;
         if done {
             self.releasers.iter().for_each(|releaser| releaser.release(&table.name));
             self.reporter.update(|progress| progress.tables_done += 1);

@@ -3,7 +3,7 @@
 mod guard;
 mod position;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use baton_core::model::{gtid::GtidSet, version::Version};
 use baton_mysql::local::Login;
@@ -118,7 +118,7 @@ impl Snapshot {
         }
         control.close().await;
         // The guard releases the tables in the first order, and the sizes may have changed since.
-        let order = std::collections::BTreeMap::from_iter(before.tables.iter().map(|table| &table.name).zip(0_usize..));
+        let order = BTreeMap::from_iter(before.tables.iter().map(|table| &table.name).zip(0_usize..));
         catalog.tables.sort_by_key(|table| order.get(&table.name).copied());
         Ok(Self { gtids: position.gtids, version, catalog, workers, guard, blocked: position.blocked })
     }

@@ -154,7 +154,10 @@ pub(crate) async fn accounts(connection: &mut Connection) -> Result<Vec<Account>
     for account in &mut copied {
         let [definition, grants] = [(); 2].map(|()| results.next().unwrap_or_default());
         account.definition = definition.first().map(|record| record.bytes(0).to_vec()).unwrap_or_default();
-        account.grants = grants.iter().map(|record| record.text(0)).collect();
+        // MySQL 5.7 does not escape the grantee's name.
+        let unescaped = format!(" TO '{}'@'{}'", account.name.user, account.name.host);
+        let escaped = format!(" TO {}", crate::sql::account(&account.name));
+        account.grants = grants.iter().map(|record| record.text(0).replace(&unescaped, &escaped)).collect();
         let name = |record: &Record, at| AccountName { user: record.text(at), host: record.text(at + 1) };
         let own = default_roles.iter().filter(|record| name(record, 0) == account.name);
         account.default_roles = own.map(|record| name(record, 2)).collect();

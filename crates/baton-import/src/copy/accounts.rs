@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    accounts::{Account, filter_grant},
+    accounts::{Account, AccountName, filter_grant},
     catalog::read,
     connection::{Action, Connection, SLOW},
     error::{Error, ErrorKind, Result},
@@ -53,34 +53,60 @@ pub(super) async fn create(local: &mut Connection, accounts: &[Account]) -> Resu
     Ok(notes)
 }
 
-/// Grants the privileges and roles, and returns notes for the user. The tables and routines must exist.
-pub(super) async fn grant(local: &mut Connection, accounts: &[Account]) -> Result<Vec<String>> {
-    let known = local.rows(Action::new("list the privileges", SLOW), sql::PRIVILEGES).await?;
-    let known = BTreeSet::from_iter(known.iter().map(|record| record.text(0).to_uppercase()));
-    let mut notes = Vec::new();
-    for account in copied(accounts) {
-        let (name, mut dropped) = (&account.name, Vec::new());
-        let what = format!("grant the privileges of {name}");
-        let action = Action::new(&what, SLOW);
-        for line in &account.grants {
-            let grant = filter_grant(line, &known);
-            dropped.extend(grant.dropped);
-            let Some(statement) = grant.statement else { continue };
-            match local.execute(action, &statement).await {
-                Err(error) if error.is(NO_OBJECT) => {
-                    let granted = split_unquoted(&statement, " TO ").map_or(statement.as_str(), |(granted, _)| granted);
-                    notes.push(format!("{name} did not get {granted}, because the target lacks the object"));
-                }
-                result => drop(result?),
+/// The grants that remain to be executed. A view needs the grants of its definer, and a grant can need a view.
+pub(super) struct Grants<'a> {
+    accounts: Vec<&'a Account>,
+    pending: Vec<(&'a AccountName, String)>,
+    notes: Vec<String>,
+}
+
+impl<'a> Grants<'a> {
+    pub(super) async fn plan(local: &mut Connection, accounts: &'a [Account]) -> Result<Self> {
+        let known = local.rows(Action::new("list the privileges", SLOW), sql::PRIVILEGES).await?;
+        let known = BTreeSet::from_iter(known.iter().map(|record| record.text(0).to_uppercase()));
+        let (accounts, mut pending, mut notes) = (copied(accounts), Vec::new(), Vec::new());
+        for Account { name, grants, .. } in accounts.iter().copied() {
+            let mut dropped = Vec::new();
+            for grant in grants.iter().map(|line| filter_grant(line, &known)) {
+                dropped.extend(grant.dropped);
+                pending.extend(grant.statement.map(|statement| (name, statement)));
+            }
+            if !dropped.is_empty() {
+                notes.push(format!(
+                    "{name} did not get {}, which Baton reserves or the target lacks",
+                    dropped.join(", ")
+                ));
             }
         }
-        let roles = Vec::from_iter(account.default_roles.iter().filter(|role| role.is_copied()));
-        if !roles.is_empty() {
-            local.execute(action, sql::set_default_roles(name, &roles)).await?;
-        }
-        if !dropped.is_empty() {
-            notes.push(format!("{name} did not get {}, which Baton reserves or the target lacks", dropped.join(", ")));
-        }
+        Ok(Self { accounts, pending, notes })
     }
-    Ok(notes)
+
+    /// Executes the grants whose objects exist, and returns whether there were any.
+    pub(super) async fn execute(&mut self, local: &mut Connection) -> Result<bool> {
+        let count = self.pending.len();
+        for (name, statement) in std::mem::take(&mut self.pending) {
+            let what = format!("grant the privileges of {name}");
+            match local.execute(Action::new(&what, SLOW), &statement).await {
+                Err(error) if error.is(NO_OBJECT) => self.pending.push((name, statement)),
+                result => result.map(drop)?,
+            }
+        }
+        Ok(self.pending.len() < count)
+    }
+
+    /// Sets the default roles, and returns notes for the user.
+    pub(super) async fn finish(mut self, local: &mut Connection) -> Result<Vec<String>> {
+        for account in self.accounts {
+            let roles = Vec::from_iter(account.default_roles.iter().filter(|role| role.is_copied()));
+            if !roles.is_empty() {
+                let what = format!("set the default roles of {}", account.name);
+                local.execute(Action::new(&what, SLOW), sql::set_default_roles(&account.name, &roles)).await?;
+            }
+        }
+        for (name, statement) in self.pending {
+            let granted = split_unquoted(&statement, " TO ").map_or(statement.as_str(), |(granted, _)| granted);
+            self.notes.push(format!("{name} did not get {granted}, because the target lacks the object"));
+        }
+        Ok(self.notes)
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::accounts::Grants;
 use crate::{
     catalog::{Catalog, Context, Object, ObjectKind, read},
     compare::{Differences, match_tables},
@@ -26,6 +27,8 @@ const REMOVED_MODES: [&str; 11] = [
     "ORACLE",
     "POSTGRESQL",
 ];
+/// The errors of a view whose tables do not exist yet, or whose definer lacks a privilege on them.
+const UNRESOLVED: &[u16] = &[code::NO_SUCH_TABLE, 1142, 1143, 1356, 1370];
 const FIX: &str = "change it on the source so that the target's version accepts it, or exclude its database";
 
 pub(super) async fn create_tables(local: &mut Connection, catalog: &Catalog, selection: &Selection) -> Result<()> {
@@ -51,24 +54,34 @@ fn of_kinds<'a>(catalog: &'a Catalog, kinds: &[ObjectKind]) -> Vec<&'a Object> {
     catalog.objects.iter().filter(|object| kinds.contains(&object.kind)).collect()
 }
 
-pub(super) async fn create_routines_and_views(local: &mut Connection, catalog: &Catalog) -> Result<()> {
-    let mut pending = of_kinds(catalog, &[ObjectKind::Function, ObjectKind::Procedure, ObjectKind::View]);
-    // A view can read from views that come later, so each pass creates those whose dependencies exist.
+pub(super) async fn create_routines(local: &mut Connection, catalog: &Catalog) -> Result<()> {
+    for object in of_kinds(catalog, &[ObjectKind::Function, ObjectKind::Procedure]) {
+        create(local, catalog, object).await?;
+    }
+    Ok(())
+}
+
+/// Views and grants depend on each other, so each pass executes those whose dependencies exist.
+pub(super) async fn create_views(local: &mut Connection, catalog: &Catalog, grants: &mut Grants<'_>) -> Result<()> {
+    let mut pending = of_kinds(catalog, &[ObjectKind::View]);
     loop {
-        let (count, mut last_error) = (pending.len(), None);
-        for object in std::mem::take(&mut pending) {
-            match create(local, catalog, object).await {
-                Err(error) if error.is(&[code::NO_SUCH_TABLE]) => {
-                    pending.push(object);
-                    last_error = Some(error);
+        let (granted, count, mut errors) = (grants.execute(local).await?, pending.len(), Vec::new());
+        if pending.is_empty() {
+            return Ok(());
+        }
+        for view in std::mem::take(&mut pending) {
+            match create(local, catalog, view).await {
+                Err(error) if error.is(UNRESOLVED) => {
+                    pending.push(view);
+                    errors.push(error);
                 }
                 result => result?,
             }
         }
-        match last_error {
-            None => return Ok(()),
-            Some(error) if pending.len() == count => return Err(error),
-            Some(_) => {}
+        if !granted && pending.len() == count {
+            // A missing view is only the consequence of another error.
+            errors.sort_by_key(|error| error.is(&[code::NO_SUCH_TABLE]));
+            return errors.into_iter().next().map_or(Ok(()), Err);
         }
     }
 }
@@ -112,7 +125,8 @@ async fn create(local: &mut Connection, catalog: &Catalog, object: &Object) -> R
     if object.kind == ObjectKind::Event {
         let unexpected = || Error::new(ErrorKind::Statement, format!("failed to find the status in {object}; {FIX}"));
         definition = disabled_on_replica(&definition).ok_or_else(unexpected)?;
-        before.push(target::STOP_CLOCK.to_owned());
+        let can_expire = [" ON SCHEDULE AT ", " ENDS "].iter().any(|clause| find_unquoted(&definition, clause).is_some());
+        before.extend(can_expire.then(|| target::STOP_CLOCK.to_owned()));
     }
     before.push(target::enter(&portable(&object.context)));
     let action = Action::new(&what, SLOW);

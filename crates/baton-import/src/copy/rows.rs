@@ -27,7 +27,7 @@ pub(super) async fn work(
         // `LOAD DATA LOCAL` reports a changed value only as a warning. Some warnings are harmless, such as that for the
         // empty ENUM value.
         if let Some(number) = warning
-            && !compare_piece(&mut reader, &mut writer, &piece).await?.equal
+            && !compare_piece(&mut reader, &mut writer, &piece, false).await?.equal
         {
             return Err(rejected(piece.table, &format!("changed values with MySQL warning {number}")));
         }
@@ -38,7 +38,8 @@ pub(super) async fn work(
 }
 
 async fn read(reader: &mut Connection, piece: &Piece<'_>, batches: mpsc::Sender<Batch>) -> Result<()> {
-    let (what, query) = (format!("read {}", piece.table.name), sql::rows::select(piece.table, &piece.range));
+    let what = format!("read {}", piece.table.name);
+    let query = sql::locks::then_release(&sql::rows::select(piece.table, &piece.range));
     let encodings = Vec::from_iter(piece.table.written_columns().map(Column::encoding));
     let mut rows = reader.stream(Action::confidential(&what, SLOW), &query).await?;
     // The channel closes only if the writer has failed, and its error is returned.

@@ -57,10 +57,11 @@ pub(crate) fn outside_references(selection: &Selection) -> String {
     )
 }
 
-/// Lists the views that MySQL cannot resolve. Their comment is an error message.
+/// Lists the views that MySQL cannot resolve. Their comment is an error message. MySQL 5.7 resolves a view only if
+/// the query has a column such as `TABLE_ROWS`.
 pub(crate) fn invalid_views(selection: &Selection) -> String {
     format!(
-        "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
+        "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS FROM information_schema.TABLES \
          WHERE TABLE_TYPE = 'VIEW' AND TABLE_COMMENT LIKE '%references invalid%' AND {}",
         selected("TABLE_SCHEMA", selection)
     )

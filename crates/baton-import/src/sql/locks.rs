@@ -11,8 +11,12 @@ pub(crate) const XA_RECOVER: &str = "XA RECOVER";
 
 /// Starts a snapshot, and ends an earlier one.
 pub(crate) const START_SNAPSHOT: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY; SAVEPOINT unlocked";
-/// Releases the metadata locks of a snapshot, and keeps its view of the rows.
-pub(crate) const RELEASE_TABLES: &str = "ROLLBACK TO SAVEPOINT unlocked";
+
+/// Makes a query of a snapshot release its metadata lock, even if the link breaks. The statement fails if the snapshot
+/// has ended.
+pub(crate) fn then_release(query: &str) -> String {
+    format!("{query}; ROLLBACK TO SAVEPOINT unlocked")
+}
 
 /// Limits how long a lock request can queue other sessions, and how long a granted lock can outlive a broken link.
 pub(crate) const PREPARE_LOCKER: &str = "SET SESSION lock_wait_timeout = 1, wait_timeout = 3";

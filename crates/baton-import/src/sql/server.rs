@@ -4,8 +4,9 @@ use baton_core::model::version::Version;
 
 /// Makes results independent of the server's configuration, and turns off their conversion to another character set.
 /// Without `information_schema_stats_expiry = 0`, reading table sizes would write to the server's statistics cache.
+/// `net_write_timeout` limits how long a query keeps its metadata lock after the link has broken.
 pub(crate) const PREPARE: &str = "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION', \
-    character_set_results = binary, max_execution_time = 0, net_write_timeout = 900, net_read_timeout = 900, \
+    character_set_results = binary, max_execution_time = 0, net_write_timeout = 120, net_read_timeout = 900, \
     sql_quote_show_create = 1, sql_auto_is_null = 0, lock_wait_timeout = 10 \
     /*!80003 , information_schema_stats_expiry = 0 */ /*!80017 , print_identified_with_as_hex = 1 */ \
     /*!80030 , show_gipk_in_create_table_and_information_schema = 1 */";

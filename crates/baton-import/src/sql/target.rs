@@ -49,7 +49,7 @@ pub(crate) fn enter(context: &Context) -> String {
 }
 
 /// Sets the session's clock to 1970. MySQL would otherwise drop a new event that is already due.
-pub(crate) const STOP_CLOCK: &str = "SET SESSION timestamp = 1";
+pub(crate) const STOP_CLOCK: &str = "SET SESSION timestamp = 172800";
 /// Undoes [`enter`] and [`STOP_CLOCK`], together with [`super::server::PREPARE`].
 pub(crate) const LEAVE: &str = "SET NAMES utf8mb4, SESSION time_zone = '+00:00', timestamp = DEFAULT";
 
