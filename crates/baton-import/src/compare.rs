@@ -172,7 +172,8 @@ pub(crate) async fn compare_piece(
 ) -> Result<Outcome> {
     let query = sql::rows::checksum(piece.table, &piece.range, source.version.series() == (5, 7));
     let (what, releasing) = (format!("compute a checksum of {}", piece.table.name), sql::locks::then_release(&query));
-    let (action, local_query) = (Action::confidential(&what, SCAN), if local_is_snapshot { &releasing } else { &query });
+    let (action, local_query) =
+        (Action::confidential(&what, SCAN), if local_is_snapshot { &releasing } else { &query });
     let (source, local) = tokio::try_join!(source.first(action, &releasing), local.first(action, local_query))?;
     let count = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.number(0));
     Ok(Outcome { source: count(&source), local: count(&local), equal: source.is_some() && source == local })

@@ -125,7 +125,8 @@ async fn create(local: &mut Connection, catalog: &Catalog, object: &Object) -> R
     if object.kind == ObjectKind::Event {
         let unexpected = || Error::new(ErrorKind::Statement, format!("failed to find the status in {object}; {FIX}"));
         definition = disabled_on_replica(&definition).ok_or_else(unexpected)?;
-        let can_expire = [" ON SCHEDULE AT ", " ENDS "].iter().any(|clause| find_unquoted(&definition, clause).is_some());
+        let can_expire =
+            [" ON SCHEDULE AT ", " ENDS "].iter().any(|clause| find_unquoted(&definition, clause).is_some());
         before.extend(can_expire.then(|| target::STOP_CLOCK.to_owned()));
     }
     before.push(target::enter(&portable(&object.context)));

@@ -117,7 +117,9 @@ fn hashed(column: &Column, from_57: bool) -> String {
         (Encoding::Json, _) => format!("SHA2(CAST({name} AS CHAR), 256)"),
         // The label shows whether both servers define the member alike.
         (Encoding::Ordinal, _) => format!("CONCAT({}, ':', HEX({name}))", exact(column)),
-        (Encoding::Float, _) | (_, Some(KeyType::Number | KeyType::Time)) => exact(column),
+        // From MySQL 8.0, a direct cast to a string can drop the last digit.
+        (Encoding::Float, _) => format!("TRIM(TRAILING '.0' FROM CAST(CAST({} AS JSON) AS CHAR))", exact(column)),
+        (_, Some(KeyType::Number | KeyType::Time)) => name,
         (_, Some(KeyType::String)) => format!("HEX({name})"),
         (_, None) => format!("SHA2({name}, 256)"),
     };
