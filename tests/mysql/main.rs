@@ -20,6 +20,7 @@ mod failures;
 mod fixtures;
 mod grants;
 mod hung;
+mod import;
 mod installations;
 mod instance;
 mod limits;
