@@ -16,8 +16,8 @@ standby='binary(=instances) & test(/^standby::/)'
 # Chart values with which a debug build of the operator keeps up beside many servers on two cores.
 busy_node='lease.tier=Relaxed,resources.requests.cpu=300m'
 # Tests that only make test-all runs: the same test on further MySQL series, the tests of the fixtures and of the simulation's
-# fidelity, the faults of backups, Argo CD and krew.
-matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures|backup::(faults|format|long_history|proof|random|recovery|stores|times|truth))::/) | binary(=operator) & test(/^krew::|argo_cd/)'
+# fidelity, the faults of backups and imports, Argo CD and krew.
+matrix='binary(=mysql) & test(/::Mysql(56|57|80)$|^(contract::scripts|fixtures|backup::(faults|format|long_history|proof|random|recovery|stores|times|truth)|import::(comparison|faults|obstacles|series))::/) | binary(=operator) & test(/^krew::|argo_cd/)'
 
 # nextest FILTER [ARGUMENT...]: runs the matching tests, inside the stage's Kubernetes if it has one.
 nextest() {
@@ -193,6 +193,11 @@ stage_benchmark_backups() {
   dev/s3/build.sh >/dev/null
   dev/applications/fetch.sh >/dev/null
   BATON_BINARY="${BATON_BINARY:-$PWD/target/release/baton}" nextest 'binary(=mysql) & test(/^backup::benchmark::/)' --run-ignored all --no-capture
+}
+
+# The copy runs inside the test, so the test itself must be optimized.
+stage_benchmark_import() {
+  cargo test --release --features testing --test mysql import::benchmark:: -- --ignored --nocapture
 }
 
 stage_matrix() {
