@@ -165,7 +165,7 @@ pub fn recopy(side: &Cluster) {
     side.wait_for_reason(READY, "Following");
     side.settle();
     assert!(side.instances().is_disjoint(&old));
-    old.iter().for_each(|claim| side.assert_retained(claim, "copied its source again"));
+    old.iter().for_each(|claim| side.assert_retained(claim, "the standby has copied its source again"));
 }
 
 /// Prints the longest of some times from a commit on the primary to its arrival on the standby's head.
