@@ -76,7 +76,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The result of [`check`].
+/// The result of [`check()`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checked {
     /// Version of the source.
@@ -168,7 +168,7 @@ pub async fn check(source: &Source, target: Version, selection: &Selection) -> R
     Ok(checked)
 }
 
-/// Fails if DDL since [`check`] has added a table that a snapshot does not cover.
+/// Fails if DDL since [`check()`] has added a table that a snapshot does not cover.
 pub(crate) fn require_innodb(catalog: &Catalog, version: Version) -> Result<()> {
     let mut checked = Checked::new(version);
     contents::engines(&mut checked, catalog);

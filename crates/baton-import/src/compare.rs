@@ -35,7 +35,7 @@ pub enum Difference {
     },
 }
 
-/// The result of [`compare`].
+/// The result of [`compare()`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Differences {
     /// The tables that differ, sorted by name.

@@ -29,7 +29,7 @@ use crate::{
     text::list,
 };
 
-/// The options that the target needs during [`copy`], in addition to [`Checked::settings`].
+/// The options that the target needs during [`copy()`], in addition to [`Checked::settings`].
 pub const TARGET_OPTIONS: &[(&str, &str)] = &[
     ("local_infile", "ON"),
     ("max_allowed_packet", "1073741824"),
@@ -40,7 +40,7 @@ pub const TARGET_OPTIONS: &[(&str, &str)] = &[
 
 const PREPARE: Action<'static> = Action::new("prepare the copy", QUICK);
 
-/// The result of [`copy`].
+/// The result of [`copy()`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copied {
     /// The source's transactions that the copy contains. The caller must add them to `gtid_purged`.
@@ -60,7 +60,7 @@ pub struct Copied {
 }
 
 /// Copies the selected databases and the accounts of `source` with `workers` sessions on each server. It first runs
-/// [`check`]. It writes nothing to the target's binary log, and turns the redo log off until it succeeds.
+/// [`check()`]. It writes nothing to the target's binary log, and turns the redo log off until it succeeds.
 ///
 /// Each worker holds two batches of 4 MiB, or a few copies of a row that is larger.
 ///

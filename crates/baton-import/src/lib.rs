@@ -1,9 +1,9 @@
 //! Checks, copies and compares a live MySQL server that offers neither the clone plugin nor `SUPER`.
 //!
-//! 1. [`check`] names everything that keeps the source from being imported.
-//! 2. [`copy`] fills an empty local server, and returns the GTID set that the copy contains.
-//! 3. The caller replicates from that set with [`replication_filter`], and polls the source with [`state`].
-//! 4. [`compare`] checks two [`Snapshot`]s of the same position against each other.
+//! 1. [`check()`] names everything that keeps the source from being imported.
+//! 2. [`copy()`] fills an empty local server, and returns the GTID set that the copy contains.
+//! 3. The caller replicates from that set with [`replication_filter`], and polls the source with [`state()`].
+//! 4. [`compare()`] checks two [`Snapshot`]s of the same position against each other.
 //!
 //! No function changes the source. `snapshot/position.rs` explains how a position is proven, and `snapshot/guard.rs`
 //! how DDL is kept from corrupting a copy. The SQL is in `sql`.
