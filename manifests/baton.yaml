@@ -3565,15 +3565,10 @@ spec:
                     description: |-
                       Desired role of this side. Standby stops its writes at once. Primary makes it writable after the other side has
                       become a standby and all of its transactions have arrived.
-                    oneOf:
-                    - description: The side accepts writes.
-                      enum:
-                      - Primary
-                      type: string
-                    - description: The side follows the other one.
-                      enum:
-                      - Standby
-                      type: string
+                    enum:
+                    - Primary
+                    - Standby
+                    type: string
                   server:
                     description: |-
                       An address of the other side for replication, preferably that of its replica Service. Baton creates the account
@@ -4647,11 +4642,10 @@ spec:
             has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) &&
             has(oldSelf.status.restore)
         - message: >-
-            standby and import can be removed only from the primary side; promote the
-            cluster first, or delete it
+            standby can be removed only from the primary side; promote the cluster first,
+            or delete it
           rule: >-
-            has(self.spec.standby) || has(self.spec.__import__) ||
-            !has(oldSelf.spec.standby) && !has(oldSelf.spec.__import__) || has(oldSelf.status) &&
+            has(self.spec.standby) || !has(oldSelf.spec.standby) || has(oldSelf.status) &&
             has(oldSelf.status.standby) && oldSelf.status.standby.phase == 'Primary'
         - message: import can be set only on a new cluster, and removed only after its promotion
           rule: "has(self.spec.__import__) ? has(oldSelf.spec.__import__) : !has(oldSelf.spec.__import__) || has(oldSelf.status) && has(oldSelf.status.standby) && oldSelf.status.standby.phase == 'Primary'"
