@@ -212,6 +212,7 @@ pub(super) fn one() -> Vec<Panel> {
     panels.extend(outcomes(of));
     panels.extend(instances(of));
     panels.extend(backups(of));
+    panels.extend(standby(of));
     panels.extend(proxy(of));
     panels
 }
@@ -307,6 +308,28 @@ fn backups(of: &str) -> [Panel; 4] {
         lines("Archive lag", "Age of the newest moment that is completely archived.", "s", vec![(lag, "lag")]),
         lines("Restore time", "Expected time for restoring the latest state.", "s", restore),
         lines("Backup problems", "Reasons why BackedUp or Archiving is false.", "short", problems),
+    ]
+}
+
+/// Returns the panels for a standby or an import. They are empty for a cluster without a source.
+fn standby(of: &str) -> [Panel; 3] {
+    let lines = |title, description, unit, queries| Panel {
+        title,
+        description,
+        kind: Kind::Lines(unit),
+        size: (8, 8),
+        queries,
+    };
+    let lag = vec![(format!("max(baton_standby_lag_seconds{of})"), "lag")];
+    let missing = vec![(format!("max(baton_standby_missing_transactions{of})"), "missing")];
+    let state = vec![
+        (format!("max by (phase) (baton_standby_phase{of})"), "{{phase}}"),
+        (format!("max by (reason) (baton_standby_problem{of})"), "problem: {{reason}}"),
+    ];
+    [
+        lines("Standby lag", "A promotion without the source loses at most the commits of this period.", "s", lag),
+        lines("Standby backlog", "Transactions of the source that the standby has not applied.", "short", missing),
+        lines("Side", "The role of this side, and the reason why StandbyReady is false.", "short", state),
     ]
 }
 

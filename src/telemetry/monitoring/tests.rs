@@ -20,6 +20,7 @@ use crate::{
             Event,
             backups::{BackupsObserved, RestoreEstimated},
             instances::{InstanceSample, InstanceStep, InstancesObserved, NodeLossPredicted},
+            standby::StandbyObserved,
         },
         metrics::{Metrics, WriteOutcome, proxies::ProxyFigures},
     },
@@ -60,6 +61,9 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     BackupsObserved { cluster: &cluster, backup_problem, archive_problem, newest_backup_s: Some(9), lag_s: Some(1) }
         .emit(&metrics);
     RestoreEstimated { cluster: &cluster, expected_s: Some(9), limit_s: Some(60) }.emit(&metrics);
+    let side = crate::core::standby::side::Side::first("shop", &<_>::default(), true, false);
+    let (side, problem) = (Some(&side), Some("Lagging"));
+    StandbyObserved { cluster: &cluster, side, problem, lag_s: Some(9), missing: Some(3) }.emit(&metrics);
     InstanceStep { cluster: &cluster, instance: "shop-1", reason: "Cloning", note: "" }.emit(&metrics);
     let (unmovable, closed) = ([("UserLock", 1)].into(), [("NoPrimary", 1)].into());
     metrics.proxies.count(&cluster, &ProxyFigures { unmovable, closed, ..ProxyFigures::default() });
