@@ -22,7 +22,7 @@ pub const ORDER: &str = "/standby";
 /// data.
 pub const COPY: &str = "/copy";
 
-/// What an instance must do about the cluster's source.
+/// The operator's instructions to one instance of a cluster that has a source.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Order {

@@ -37,9 +37,9 @@ const RETRY: Duration = Duration::from_secs(10);
 /// The work of the channel.
 #[derive(Debug)]
 enum Running {
-    /// It replicates with this login.
+    /// Replication from the source with this login.
     Replication(CloneRequest),
-    /// It applies relay logs from the archive, until the server has this set.
+    /// Applying relay logs from the archive, until the server has this set.
     Batch(GtidSet),
 }
 

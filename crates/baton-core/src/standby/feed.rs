@@ -18,7 +18,7 @@ const SHOWN_MAX: usize = 300;
 pub struct Offer {
     /// The transactions.
     pub gtids: GtidSet,
-    /// Those among them that the route is known to be unable to send.
+    /// The transactions that the source has purged. Empty for a repository, whose gaps show only in a plan.
     pub purged: GtidSet,
     /// Time up to which `gtids` has every commit of the source, in microseconds since the Unix epoch.
     pub until_us: i64,

@@ -1,4 +1,4 @@
-//! What an instance manager reports about the source. Fields may only be added, each with a default.
+//! An instance manager's report about the source. Fields may only be added, each with a default.
 
 use std::fmt;
 

@@ -20,7 +20,7 @@ const STILL: Duration = Duration::from_secs(1);
 /// Interval at which the scheduled events are read.
 const EVENTS: Duration = Duration::from_secs(10);
 
-/// What a promotion needs to know about the source, besides its transactions.
+/// The state of the source that a promotion depends on, besides its transactions.
 #[derive(Debug, Clone, Default)]
 pub(in super::super) struct Remains {
     /// Whether the source commits nothing more.
