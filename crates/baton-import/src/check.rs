@@ -136,6 +136,8 @@ struct Facts {
     accounts: Option<Vec<Account>>,
     outside_references: Vec<TableName>,
     invalid_views: Vec<TableName>,
+    loadable_functions: Vec<String>,
+    custom_reference_systems: Vec<String>,
 }
 
 impl Facts {
@@ -210,7 +212,14 @@ async fn facts(connection: &mut Connection, selection: &Selection) -> Result<Fac
     let status = status.unwrap_or_default();
     let channels = optional(connection.rows(action, sql::server::replica_status(version)).await)?;
     let retention = optional(connection.last(action, &[sql::server::RDS_RETENTION]).await)?;
+    let functions = optional(connection.rows(action, sql::server::LOADABLE_FUNCTIONS).await)?;
+    let systems = match version.series() {
+        (5, 7) => None,
+        _ => optional(connection.rows(action, sql::server::CUSTOM_REFERENCE_SYSTEMS).await)?,
+    };
     Ok(Facts {
+        loadable_functions: first_column(functions.unwrap_or_default()),
+        custom_reference_systems: first_column(systems.unwrap_or_default()),
         variables: variables.iter().map(|record| (record.text(0), record.text(1))).collect(),
         own_grants: first_column(connection.rows(action, sql::server::OWN_GRANTS).await?),
         password_len: 0,

@@ -15,7 +15,7 @@ use baton_mysql::{
     session::{ConnectionHints, Session},
 };
 use futures::{StreamExt, stream};
-use mysql_async::{Conn, OptsBuilder, QueryResult, Row, TextProtocol, Value, prelude::Queryable};
+use mysql_async::{Conn, QueryResult, Row, TextProtocol, Value, prelude::Queryable};
 use tokio::time::timeout;
 
 use crate::{
@@ -127,10 +127,7 @@ impl<'a> Endpoint<'a> {
                 let (conn, version) = connected.map_err(|error| Error {
                     kind: ErrorKind::Connection,
                     code: error.code,
-                    message: format!(
-                        "failed to connect to the source {addr}: {error}; check the address, the account, the TLS \
-                         settings and the firewall"
-                    ),
+                    message: format!("failed to connect to the source {addr}: {error}; {}", login_fix(&error.message)),
                 })?;
                 (conn, version, "the source")
             }
@@ -161,17 +158,19 @@ impl<'a> Endpoint<'a> {
     }
 }
 
+fn login_fix(error: &str) -> &'static str {
+    match () {
+        () if error.contains("not valid for any names") => {
+            "give the server a certificate with a subjectAltName, or remove ca.crt from the Secret to accept any"
+        }
+        () if error.contains("not valid for name") => "set tlsName to a name in the certificate",
+        () if error.contains("does not support TLS") => "turn TLS on, or set allowPlaintext",
+        () => "check the address, the account, the TLS settings and the firewall",
+    }
+}
+
 async fn connect_locally(login: &Login) -> mysql_async::Result<Conn> {
-    let options = OptsBuilder::default()
-        .socket(Some(login.socket.to_string_lossy()))
-        .user(Some(login.user.as_str()))
-        .pass(Some(login.password.0.as_str()))
-        .prefer_socket(false)
-        .stmt_cache_size(0)
-        .max_allowed_packet(Some(1 << 30))
-        .wait_timeout(Some(3600))
-        .connect_attribute("program_name", PROGRAM);
-    let mut conn = Conn::new(options).await?;
+    let mut conn = Conn::new(login.options(PROGRAM).max_allowed_packet(Some(1 << 30))).await?;
     conn.query_drop(dialect::prepare(local::OLDEST)).await?;
     Ok(conn)
 }

@@ -73,7 +73,8 @@ impl Error {
             Some(_) => (ErrorKind::Statement, ""),
         };
         let cause = match error.code {
-            Some(number) if !quote_server || number == code::SYNTAX => format!("MySQL error {number}"),
+            Some(code::SYNTAX) => format!("MySQL error {} (syntax that this server does not accept)", code::SYNTAX),
+            Some(number) if !quote_server => format!("MySQL error {number}"),
             _ => error.message.trim_end_matches('.').to_owned(),
         };
         Self { kind, code: error.code, message: format!("failed to {action}: {cause}{fix}") }
@@ -106,7 +107,7 @@ mod tests {
         let duplicate = Error::failed("load a.b", &server(1062, "Duplicate entry 'secret'"), false);
         assert_eq!(duplicate.message, "failed to load a.b: MySQL error 1062");
         let syntax = Error::failed("create a.b", &server(1064, "near 'secret'"), true);
-        assert_eq!(syntax.message, "failed to create a.b: MySQL error 1064");
+        assert_eq!(syntax.message, "failed to create a.b: MySQL error 1064 (syntax that this server does not accept)");
         assert!(Error::failed("create a.b", &server(1273, "Unknown collation"), true).message.contains("collation"));
     }
 }

@@ -1,8 +1,9 @@
 //! The databases that an import covers, and the replication filter that ignores everything else.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::LazyLock};
 
 use baton_mysql::dialect::quote;
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 /// The databases of MySQL and of Baton, which are never copied.
@@ -26,6 +27,16 @@ const IGNORED: [&str; 10] = [
     "baton.%",
 ];
 
+/// Matches a statement on one routine, event or grant. Captures the object's first name, with or without quotes, and the
+/// dot that makes this name a database.
+static STATEMENT: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    let pattern = r"(?isx) ^\s* (?:
+        (?:CREATE|ALTER|DROP) \s+ (?:DEFINER \s*=\s* \S+ \s+)? (?:PROCEDURE|FUNCTION|EVENT) \s+ (?:IF \s+ (?:NOT \s+)? EXISTS \s+)?
+        | (?:GRANT|REVOKE) \s [^']*? \sON \s+ (?:(?:TABLE|PROCEDURE|FUNCTION) \s+)?
+    ) (?: `((?:[^`]|``)+)` | ([\w$]+) ) (\s*\.)?";
+    Regex::new(pattern).ok()
+});
+
 /// The part of the source that is imported. The default is every database.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Selection {
@@ -47,6 +58,22 @@ impl Selection {
     pub(crate) fn includes(&self, database: &str) -> bool {
         self.omitted().all(|name| name != database)
     }
+
+    /// Checks whether the applier's `error` is for a statement that only concerns an excluded database. MySQL applies
+    /// the patterns of [`replication_filter`] neither to routines and events, nor to the object of a grant.
+    #[must_use]
+    pub fn excludes_failed_statement(&self, error: &str) -> bool {
+        let database = || {
+            let (default, statement) = error.split_once("Default database: '")?.1.split_once("'. Query: '")?;
+            // ALTER EVENT can move an event into a copied database.
+            let upper = statement.to_uppercase();
+            let statement = Some(statement).filter(|_| !(upper.starts_with("ALTER") && upper.contains("RENAME")))?;
+            let found = STATEMENT.as_ref()?.captures(statement)?;
+            let name = found.get(1).or_else(|| found.get(2))?.as_str().replace("``", "`");
+            Some(if found.get(3).is_some() { name } else { default.to_owned() })
+        };
+        database().is_some_and(|name| self.excluded_databases.contains(&name))
+    }
 }
 
 /// Returns the option list of `CHANGE REPLICATION FILTER`, for a session with `NO_BACKSLASH_ESCAPES`. MySQL does not
@@ -65,6 +92,28 @@ pub fn replication_filter(selection: &Selection) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_statement_is_excluded_only_if_its_object_is_in_an_excluded_database() {
+        let excluded = |(default, statement): (&str, &str)| {
+            let error = format!("Error 'Unknown' on query. Default database: '{default}'. Query: '{statement}'");
+            Selection::without(["old"]).excludes_failed_statement(&error)
+        };
+        let skipped = [
+            ("app", "CREATE DEFINER=`a`@`%` PROCEDURE `old`.`p`() SELECT 1"),
+            ("old", "drop event if exists nightly"),
+            ("", "GRANT SELECT (a, b) ON `old`.`t` TO 'app'@'%'"),
+        ];
+        assert_eq!(skipped.map(excluded), [true; 3]);
+        let kept = [
+            ("old", "CREATE FUNCTION app.f() RETURNS INT RETURN old.g()"),
+            ("old", "CREATE TABLE app.t LIKE old.t"),
+            ("old", "GRANT ALL ON app.* TO a"),
+            ("old", "GRANT ALL ON *.* TO a"),
+            ("old", "ALTER EVENT e RENAME TO app.e"),
+        ];
+        assert_eq!(kept.map(excluded), [false; 5]);
+    }
 
     #[test]
     fn excluded_name_matches_no_other_database() {

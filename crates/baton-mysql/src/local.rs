@@ -95,6 +95,22 @@ pub fn first<const N: usize>(rows: Vec<Vec<String>>) -> Result<[String; N], SqlE
     row.ok_or_else(|| SqlError::other("mysqld returned an unexpected result"))
 }
 
+impl Login {
+    /// Returns the options of a connection whose attribute `program_name` is `program`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn options(&self, program: &str) -> OptsBuilder {
+        OptsBuilder::default()
+            .socket(Some(self.socket.to_string_lossy()))
+            .user(Some(self.user.as_str()))
+            .pass(Some(self.password.0.as_str()))
+            .prefer_socket(false)
+            .stmt_cache_size(0)
+            .wait_timeout(Some(3600))
+            .connect_attribute("program_name", program)
+    }
+}
+
 /// A session in which [`dialect::quote`] is safe.
 #[derive(Debug)]
 pub struct Sql(Conn);
@@ -102,15 +118,7 @@ pub struct Sql(Conn);
 impl Sql {
     /// Connects, and prepares the session.
     pub async fn connect(login: &Login) -> Result<Self, SqlError> {
-        let options = OptsBuilder::default()
-            .socket(Some(login.socket.to_string_lossy()))
-            .user(Some(login.user.as_str()))
-            .pass(Some(login.password.0.as_str()))
-            .prefer_socket(false)
-            .stmt_cache_size(0)
-            .max_allowed_packet(Some(PACKET_MAX))
-            .wait_timeout(Some(3600))
-            .connect_attribute("program_name", "baton/instance");
+        let options = login.options("baton/instance").max_allowed_packet(Some(PACKET_MAX));
         let mut sql = Self(within(TIMEOUT, async { Ok(Conn::new(options).await?) }).await?);
         sql.execute(&dialect::prepare(OLDEST)).await?;
         Ok(sql)

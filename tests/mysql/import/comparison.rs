@@ -21,12 +21,16 @@ const CHANGES: [(&str, &str); 8] = [
 async fn each_changed_table_is_named() {
     let lab = Lab::start(Series::Mysql80, Series::Mysql84).await;
     values::create(&lab).await;
+    let dated =
+        "CREATE TABLE app.dated (id INT PRIMARY KEY, j JSON); INSERT INTO app.dated VALUES (1, JSON_ARRAY(NOW()))";
+    lab.source.query(dated).await.unwrap();
     lab.follow(&lab.copy(|_| ()).await.unwrap()).await;
     let prepare = format!("USE {}; SET sql_mode = 'ALLOW_INVALID_DATES'", identifier(values::DATABASE));
     let others = "DELETE FROM parts LIMIT 1; ALTER TABLE parent ADD COLUMN added INT; CREATE TABLE unknown (a INT)";
     lab.target.query(&format!("{prepare}; {}; {others}", CHANGES.map(|(_, change)| change).join("; "))).await.unwrap();
 
     let differences = lab.compare().await;
+    assert_eq!(Vec::from_iter(differences.retyped.iter().map(ToString::to_string)), ["app.dated"]);
     let (values, others): (Vec<_>, Vec<_>) = (differences.tables.iter())
         .map(|(table, difference)| (table.name.as_str(), *difference))
         .partition(|(_, difference)| matches!(difference, Difference::Rows { source, local } if source == local));

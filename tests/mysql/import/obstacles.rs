@@ -50,6 +50,10 @@ async fn every_obstacle_is_named_at_once(series: Series) {
         CREATE TABLE gone (a INT); CREATE DEFINER = admin VIEW broken AS SELECT * FROM gone; DROP TABLE gone; \
         CREATE DEFINER = rdsadmin@localhost PROCEDURE provided() DO 1; CREATE DEFINER = former PROCEDURE orphan() DO 1; \
         CREATE USER legacy IDENTIFIED WITH mysql_native_password BY 'legacy'; GRANT SELECT ON app.* TO legacy; \
+        INSERT INTO mysql.func VALUES ('fnv_64', 2, 'fnv.so', 'function'); \
+        /*!80000 CREATE SPATIAL REFERENCE SYSTEM 40000 NAME 'own' DEFINITION 'GEOGCS[\"own\",DATUM[\"own\",\
+        SPHEROID[\"own\",6378137,298.25]],PRIMEM[\"own\",0],UNIT[\"degree\",0.0174532925199433],\
+        AXIS[\"Lat\",NORTH],AXIS[\"Lon\",EAST]]' */; \
         XA START 'x'; INSERT INTO keyless VALUES (1); XA END 'x'; XA PREPARE 'x'";
     server.query(&series.words(statements)).await.unwrap();
 
@@ -71,7 +75,10 @@ async fn every_obstacle_is_named_at_once(series: Series) {
         (Topic::Authentication, "legacy@%"),
     ];
     assert_named(&checked.obstacles, &obstacles[usize::from(series != Series::Mysql57)..]);
-    assert_named(&checked.warnings, &[(Topic::PrimaryKey, "app.keyless"), (Topic::Definer, "app.orphan (former@%)")]);
+    let mut warnings = vec![(Topic::PrimaryKey, "app.keyless"), (Topic::Definition, "fnv_64")];
+    warnings.extend((series != Series::Mysql57).then_some((Topic::Definition, "40000")));
+    warnings.push((Topic::Definer, "app.orphan (former@%)"));
+    assert_named(&checked.warnings, &warnings);
     let inherited =
         ["character_set_server", "collation_server", "lower_case_table_names"].map(|it| &checked.settings[it]);
     assert_eq!(inherited, ["latin1", "latin1_swedish_ci", "0"]);

@@ -28,6 +28,7 @@ pub(super) fn evaluate(
     engines(checked, catalog);
     tables(checked, catalog);
     references(checked, facts, catalog, selection);
+    extensions(checked, facts);
     if let Some(accounts) = &facts.accounts {
         definers(checked, &catalog.objects, accounts);
         authentication(checked, accounts, target);
@@ -107,6 +108,21 @@ fn references(checked: &mut Checked, facts: &Facts, catalog: &Catalog, selection
         "these views refer to tables, columns or functions that do not exist",
         &facts.invalid_views,
         "repair or drop them on the source",
+    ));
+}
+
+fn extensions(checked: &mut Checked, facts: &Facts) {
+    checked.warnings.extend(finding(
+        Topic::Definition,
+        "these loadable functions are not copied",
+        &facts.loadable_functions,
+        "if the applications call them, add their libraries to the image, and create them after the promotion",
+    ));
+    checked.warnings.extend(finding(
+        Topic::Definition,
+        "these spatial reference systems are not copied, so the import fails if a column or a value uses one",
+        &facts.custom_reference_systems,
+        "transform such values to a system of EPSG on the source, or exclude their databases",
     ));
 }
 

@@ -128,11 +128,17 @@ fn hashed(column: &Column, from_57: bool) -> String {
 
 /// Selects the number of rows, and the sum of 64 bits of each row's SHA-256. Unlike XOR, a sum does not cancel out
 /// equal rows. `from_57` must be the same on both servers.
+///
+/// The third column counts the JSON values that their text does not reproduce, such as those that contain a date.
 pub(crate) fn checksum(table: &Table, range: &Range, from_57: bool) -> String {
     let columns = table.columns.iter().filter(|column| column.is_stored()).map(|column| hashed(column, from_57));
     let row = join(["','".to_owned(), "''".to_owned()].into_iter().chain(columns));
+    let documents = table.written_columns().filter(|column| matches!(column.encoding(), Encoding::Json));
+    let typed =
+        documents.map(|it| format!(" + IFNULL(SUM({0} <> CAST(CAST({0} AS CHAR) AS JSON)), 0)", identifier(&it.name)));
     format!(
-        "SELECT COUNT(*), SUM(CAST(CONV(LEFT(SHA2(CONCAT_WS({row}), 256), 16), 16, 10) AS UNSIGNED)) {}",
+        "SELECT COUNT(*), SUM(CAST(CONV(LEFT(SHA2(CONCAT_WS({row}), 256), 16), 16, 10) AS UNSIGNED)), 0{} {}",
+        String::from_iter(typed),
         from(table, range)
     )
 }

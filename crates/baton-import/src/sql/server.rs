@@ -21,6 +21,10 @@ pub(crate) const VARIABLES: &str = "SHOW GLOBAL VARIABLES";
 /// Lists the privileges of the session, including those of its active roles.
 pub(crate) const OWN_GRANTS: &str = "SHOW GRANTS";
 pub(crate) const ALL_DATABASES: &str = "SHOW DATABASES";
+pub(crate) const LOADABLE_FUNCTIONS: &str = "SELECT name FROM mysql.func ORDER BY name";
+/// Lists the spatial reference systems that MySQL does not come with. Fails on MySQL 5.7, which has none.
+pub(crate) const CUSTOM_REFERENCE_SYSTEMS: &str = "SELECT SRS_ID FROM information_schema.ST_SPATIAL_REFERENCE_SYSTEMS \
+    WHERE SRS_ID <> 0 AND NOT ORGANIZATION <=> 'EPSG' ORDER BY SRS_ID";
 /// Fails on a server that is not on RDS. The value is NULL until a retention is set.
 pub(crate) const RDS_RETENTION: &str =
     "SELECT value FROM mysql.rds_configuration WHERE name = 'binlog retention hours'";
