@@ -1366,15 +1366,22 @@ spec:
                         digit at each end
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
                   skipDatabases:
-                    description: >-
-                      Databases that are neither copied nor followed. A change takes effect with the
-                      next copy.
+                    description: |-
+                      Databases that are neither copied nor followed. After a change, the data is compared again. A database that
+                      is removed from the list needs a new copy, and one that is added keeps the rows that it has.
                     items:
                       maxLength: 64
                       minLength: 1
                       type: string
                     maxItems: 256
                     type: array
+                  skipGtids:
+                    description: |-
+                      GTID set of transactions that are skipped if they cannot be applied. After a change, the data is compared again.
+                      Default: none.
+                    maxLength: 4096
+                    minLength: 38
+                    type: string
                   tlsName:
                     description: |-
                       Name in the server's certificate, if that is not host, for example shop.prod.svc. Replication then verifies only
@@ -4113,6 +4120,9 @@ spec:
                   route:
                     description: "The way in which transactions arrive: Repository or Replication."
                     type: string
+                  skipHash:
+                    description: Hash of the values of skipDatabases and skipGtids for which compared holds.
+                    type: string
                   term:
                     description: >-
                       Counter that increases with every change of sides. Only the side that holds the
@@ -4120,7 +4130,9 @@ spec:
                     minimum: 0.0
                     type: integer
                   wouldLose:
-                    description: What a promotion without the source would lose now.
+                    description: |-
+                      The commits that a promotion with acceptDataLoss would lose now, for example "at most the source's commits of the last
+                      20 s".
                     type: string
                 required:
                 - id

@@ -17,8 +17,12 @@ use std::{
 use kube::ResourceExt;
 
 use crate::{
-    api::{MysqlCluster, MysqlClusterStatus},
-    core::model::id::{ClusterKey, ServerAddr},
+    api::{MysqlCluster, MysqlClusterStatus, mysql_cluster::FailoverSummary},
+    core::{
+        failover::recovery::Phase,
+        model::id::{ClusterKey, ServerAddr},
+    },
+    telemetry::metrics::phase_name,
 };
 
 /// The latest watched version of every `MysqlCluster`.
@@ -37,6 +41,11 @@ pub struct Problem {
 pub(crate) fn probed_servers(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     let probed = status.servers.iter().filter(|server| server.version.is_some());
     probed.filter_map(|server| server.address.parse().ok()).collect()
+}
+
+/// Checks whether a recovery has ended.
+pub(crate) fn is_finished(last: &FailoverSummary) -> bool {
+    [Phase::Succeeded, Phase::Failed, Phase::Refused].map(phase_name).contains(&last.phase.as_str())
 }
 
 /// Returns the namespace and name of a `MysqlCluster`.

@@ -95,7 +95,7 @@ pub(super) fn cause(number: &str, message: &str) -> String {
         .filter_map(|start| Some(message.find(start)? + if start.ends_with('\'') { start.len() } else { 0 }))
         .min();
     let text = text.map_or("", |start| &message[start..]);
-    let end = [" '", "' on query", ", Error_code"].iter().filter_map(|end| text.find(end)).min();
+    let end = [" '", "; check the manual", "' on query", ", Error_code"].iter().filter_map(|end| text.find(end)).min();
     printable::line(&format!("error {number}: {}", text[..end.unwrap_or(text.len())].trim_end_matches('\'')))
 }
 

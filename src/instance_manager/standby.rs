@@ -1,8 +1,8 @@
 //! Follows the source of a cluster with `spec.standby` or `spec.import`, as the operator's [`Order`] says.
 //!
 //! `source` reads the source, and `signal` publishes this cluster's state. On the head, `follow` feeds the server through
-//! `channel`, from a server or from `archive`. `copy` creates the first server. `import` has what differs for an
-//! import. The decisions are in `core::standby`.
+//! `channel`, from a server or from `archive`, until `promotion` is complete. `copy` creates the first server. `import` has
+//! what differs for an import. The decisions are in `core::standby`.
 
 mod archive;
 mod channel;
@@ -10,6 +10,7 @@ pub(super) mod copy;
 mod follow;
 mod import;
 mod local;
+mod promotion;
 mod signal;
 pub(super) mod source;
 
@@ -87,6 +88,10 @@ pub(super) async fn accept(manager: &Manager, order: Order) -> io::Result<()> {
         let path = manager.settings.volume().standby();
         files::blocking(move || files::remove(&path)).await?;
         report(manager, |it| it.stored = None);
+    }
+    if manager.standby.order.borrow().as_ref().is_some_and(|last| last.import != order.import) {
+        // The operator has stored the comparison, or it is outdated.
+        report(manager, |it| (it.compared, it.finished) = (None, false));
     }
     manager.standby.order.send_if_modified(|last| last.replace(order.clone()) != Some(order));
     Ok(())

@@ -47,7 +47,7 @@ pub(super) async fn change(
         let before: MysqlCluster = session.access.exact().get(change.cluster).await?;
         let patch = changes::spec(&before, change.field, &value(&before)?, change.pause.as_deref());
         let patch = Patch::Merge(patch);
-        match api_call("update the MysqlCluster", api.patch(change.cluster, &params, &patch)).await {
+        match Box::pin(api_call("update the MysqlCluster", api.patch(change.cluster, &params, &patch))).await {
             Ok(after) => break (before, after),
             Err(error) if error.is_conflict() && attempt < ATTEMPTS_MAX => attempt += 1,
             Err(error) => return Err(error.into()),
@@ -67,7 +67,7 @@ pub(super) async fn change(
             to_stderr,
             detach_hint: "the change is saved, but the operator has not observed it yet",
         };
-        ended = follow(session, options, poll).await?;
+        ended = Box::pin(follow(session, options, poll)).await?;
     }
     if let Some(text) = output::object(&after, change.output)? {
         session.print(&text)?;

@@ -17,7 +17,7 @@ use crate::{
         mysql_cluster::standby::{ANNOTATION_RECOPY, Phase, STANDBY_READY, StandbyStatus},
     },
     k8s::stored_cluster,
-    render::{cluster::condition, command},
+    render::{cluster::condition, command, instances},
 };
 
 /// The reasons of `StandbyReady` that waiting does not resolve.
@@ -98,8 +98,9 @@ pub(crate) async fn recopy(session: &mut Session, name: &str, yes: bool) -> Resu
     }
     annotate(session, name, ANNOTATION_RECOPY).await?;
     let status = command(&session.access.namespace, &format!("status {name}"));
-    session
-        .print(&format!("requested a new copy, which starts when the source can be read; follow it with {status}"))?;
+    session.print(&format!(
+        "requested a new copy, which starts when the source is a readable primary; follow it with {status}"
+    ))?;
     Ok(CommandOutcome::Done)
 }
 
@@ -161,16 +162,57 @@ async fn wait_for(
 
 /// Formats `status.standby` for `kubectl baton status`.
 pub(super) fn summary(cluster: &MysqlCluster) -> String {
-    let Some(status) = cluster.status.as_ref().and_then(|status| status.standby.as_ref()) else { return String::new() };
-    let lag = status.lag_seconds.map(|lag| format!("under {lag} s"));
-    let lines = [
-        ("head", &status.head),
-        ("route", &status.route),
-        ("lag", &lag),
-        ("a promotion without the source would lose", &status.would_lose),
-        ("comparison", &status.compared),
-        ("export", &status.export),
-    ];
-    let lines = lines.into_iter().filter_map(|(label, value)| Some(format!("  {label}: {}\n", value.as_ref()?)));
-    format!("Side: {:?} in term {}\n{}", status.phase, status.term, String::from_iter(lines))
+    let Some((role, fields)) = instances::side(cluster) else { return String::new() };
+    let lines = fields.into_iter().map(|(label, value)| ["  ", label, ": ", &value, "\n"].concat());
+    format!("Side: {role}\n{}", String::from_iter(lines))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        plugin::tests::{managed, session, with},
+        testing::api_server::ApiServer,
+    };
+
+    const NO_WAIT: Wait = Wait { wait: false, timeout: None };
+
+    fn side(phase: &str) -> ApiServer {
+        let mut object = managed();
+        object["spec"]["standby"] = json!({ "role": "Standby", "server": { "host": "east", "secretName": "link" } });
+        object["status"]["standby"] = json!({ "phase": phase, "term": 4, "id": "u", "holder": "east" });
+        with(&object)
+    }
+
+    fn request(server: &ApiServer) -> Value {
+        let spec = &server.object("mysqlclusters", "prod", "shop").unwrap()["spec"]["standby"];
+        json!([spec["role"], spec["acceptDataLoss"]])
+    }
+
+    async fn force(server: &ApiServer, yes: bool) -> Result<CommandOutcome, PluginError> {
+        let args = PromoteArgs { cluster: "shop".to_owned(), accept_data_loss: true, yes, wait: NO_WAIT };
+        promote(&mut session(server).0, &args).await
+    }
+
+    #[tokio::test]
+    async fn loss_is_accepted_only_after_a_confirmation_and_for_the_current_term() {
+        let server = side("Standby");
+        assert!(force(&server, false).await.unwrap_err().to_string().contains("--yes"));
+        assert_eq!(request(&server), json!(["Standby", null]));
+        force(&server, true).await.unwrap();
+        assert_eq!(request(&server), json!(["Primary", 4]));
+        demote(&mut session(&server).0, "shop", NO_WAIT).await.unwrap();
+        assert_eq!(request(&server), json!(["Standby", null]));
+    }
+
+    #[tokio::test]
+    async fn command_that_does_not_fit_the_phase_accepts_no_loss() {
+        assert!(force(&side("Copying"), true).await.unwrap_err().to_string().contains("no data yet"));
+        let server = side("Primary");
+        force(&server, true).await.unwrap();
+        assert_eq!(request(&server), json!(["Primary", null]));
+        assert!(
+            recopy(&mut session(&server).0, "shop", true).await.unwrap_err().to_string().contains("only a standby")
+        );
+    }
 }

@@ -49,3 +49,18 @@ pub(crate) fn services(cluster: &MysqlCluster) -> String {
     let named = named.into_iter().filter_map(|(name, purpose)| Some(format!("{} ({purpose})", name?)));
     named.collect::<Vec<_>>().join(", ")
 }
+
+/// Describes `status.standby`: the phase and the term, and the other fields with their labels.
+pub(crate) fn side(cluster: &MysqlCluster) -> Option<(String, Vec<(&'static str, String)>)> {
+    let status = cluster.status.as_ref()?.standby.clone()?;
+    let fields = [
+        ("head", status.head),
+        ("route", status.route),
+        ("lag", status.lag_seconds.map(|lag| format!("under {lag} s"))),
+        ("a promotion without the source would lose", status.would_lose),
+        ("comparison", status.compared),
+        ("export", status.export),
+    ];
+    let fields = fields.into_iter().filter_map(|(label, value)| Some((label, value?)));
+    Some((format!("{:?} in term {}", status.phase, status.term), fields.collect()))
+}

@@ -153,3 +153,19 @@ async fn new_or_stopped_cluster_is_a_problem_only_if_it_is_blocked() {
     let parts = |html: &str| captured(html, r#"<section id="(\w+)""#);
     assert_eq!(parts(&html), parts(&page("clusters/prod/shop").await));
 }
+
+#[tokio::test]
+async fn standby_shows_its_lag_and_is_not_healthy_while_it_does_not_follow() {
+    let (world, mut made) = (World::of(0), FakeCluster::new("west", 2));
+    let mut conditions = json!(made.object)["status"]["conditions"].take();
+    conditions.as_array_mut().unwrap().push(json!({ "type": "StandbyReady", "status": "False", "reason": "FellBehind",
+        "message": "the source has purged binary logs", "lastTransitionTime": "2026-01-01T00:00:00Z" }));
+    let standby =
+        json!({ "phase": "Standby", "term": 3, "id": "w", "holder": "e", "head": "west-1", "lagSeconds": 60 });
+    manage(&mut made, &json!({ "rollout": rollout("3/3", None), "standby": standby, "conditions": conditions }));
+    world.made().insert(key("west"), made);
+    let text = async |path| visible_text(&read(&pages(&world), path).await);
+    assert!(text("/web/").await.contains("west prod FellBehind"));
+    let page = text("/web/clusters/prod/west").await;
+    assert!(page.contains("Side: Standby in term 3 head: west-1 lag: under 60 s"), "{page}");
+}

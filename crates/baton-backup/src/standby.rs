@@ -8,6 +8,7 @@ pub mod archive;
 
 use baton_core::{
     instances::protocol::{Account, CloneRequest},
+    model::gtid::GtidSet,
     standby::side::Side,
 };
 use baton_mysql::{binlog::follow::Source, dialect::instance::standby::SIGNAL, error::SessionError, unlogged::Rows};
@@ -60,6 +61,8 @@ pub struct Archive {
 pub struct Import {
     /// The databases to leave out.
     pub skip_databases: Vec<String>,
+    /// The transactions to skip if they cannot be applied.
+    pub skip_gtids: GtidSet,
     /// Number of parallel sessions on the source.
     pub workers: usize,
     /// Whether the data has yet to be compared.
@@ -85,6 +88,9 @@ pub struct Signal {
     pub is_standby_head: bool,
     /// Time up to which that head has every commit of the source, in microseconds since the Unix epoch.
     pub current_us: Option<i64>,
+    /// The transactions of the other side, if it can be read.
+    #[serde(default)]
+    pub other_gtids: Option<GtidSet>,
 }
 
 impl Signal {

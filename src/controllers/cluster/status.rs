@@ -19,6 +19,7 @@ use crate::{
     },
     controllers::{
         instances::members::{CREATING, STOPPED},
+        model::is_finished,
         proxy,
     },
     core::{
@@ -106,10 +107,6 @@ impl StatusInput {
     pub fn epoch(&self) -> Option<i64> {
         self.view.as_ref().and_then(|view| epoch(view.epoch, None))
     }
-}
-
-fn is_finished(last: &FailoverSummary) -> bool {
-    [Phase::Succeeded, Phase::Failed, Phase::Refused].map(phase_name).contains(&last.phase.as_str())
 }
 
 /// Checks whether the status shows that the operator manages the object. Returns `None` if the status describes an

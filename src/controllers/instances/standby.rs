@@ -13,9 +13,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use jiff::Timestamp;
+use serde_json::json;
 use tokio::time::Instant;
 
-use self::{condition::Gauge, facts::Inputs, recopy::Exporter, source::Routes};
+use self::{
+    condition::Gauge,
+    facts::Inputs,
+    recopy::Exporter,
+    source::{Routes, Source},
+};
 use super::{
     engine_view::EngineView,
     spec::Cluster,
@@ -91,14 +97,14 @@ impl StandbyController {
         let moved = planner::take_switchover(&side, state, plan);
         let opens = side.phase == Phase::Primary && cluster.side().is_some_and(|it| it.phase == Phase::Promoting);
         if opens {
-            status.promoted_in_epoch = Some(cluster.status.epoch.unwrap_or_default());
+            // The other side has used epochs of which this side's status knows nothing.
+            status.promoted_in_epoch = cluster.status.epoch.max(inputs.head_report().map(|report| report.epoch));
         } else if matches!(side.phase, Phase::Standby | Phase::Promoting) {
             (status.head, status.promoted_in_epoch) = (moved.or_else(|| inputs.choose_head()), None);
         } else if status.promoted_in_epoch != Some(cluster.status.epoch.unwrap_or_default()) {
             (status.head, status.promoted_in_epoch) = (None, None);
         }
-        let compared = inputs.head_report().and_then(|report| report.compared.clone()?.ok());
-        status.compared = status.compared.or(compared);
+        note_comparison(&inputs, &mut status);
         self.exporter.note(&inputs, &mut status);
         recopy::begin(&inputs, &self.exporter, &mut status);
         Some(status)
@@ -112,6 +118,7 @@ impl StandbyController {
         status: &mut MysqlClusterStatus,
     ) {
         let (inputs, now) = (Inputs { cluster: inputs.0, state: inputs.1, view: inputs.2 }, Timestamp::now());
+        let generation = inputs.cluster.object.metadata.generation;
         match &mut standby {
             Some(standby) => {
                 let wanted = self.gauge.describe(
@@ -121,16 +128,21 @@ impl StandbyController {
                     standby,
                     now,
                 );
-                let generation = inputs.cluster.object.metadata.generation;
                 let rendered = conditions::render(&status.conditions, &[wanted], generation, now).swap_remove(0);
                 match status.conditions.iter_mut().find(|it| it.type_ == STANDBY_READY) {
                     Some(condition) => *condition = rendered,
                     None => status.conditions.insert(0, rendered),
                 }
+                status.epoch = status.epoch.max(standby.promoted_in_epoch.filter(|epoch| *epoch > 0));
                 // The next promotion chooses semi-sync replicas for its own head.
                 status.semi_sync.take_if(|_| stored::is_read_only(standby));
             }
-            None => status.conditions.retain(|condition| condition.type_ != STANDBY_READY),
+            None => {
+                let wanted = Vec::from_iter(condition::undecided(&inputs, &self.routes.routes));
+                let rendered = conditions::render(&status.conditions, &wanted, generation, now);
+                status.conditions.retain(|condition| condition.type_ != STANDBY_READY);
+                status.conditions.splice(..0, rendered);
+            }
         }
         status.standby = standby;
     }
@@ -190,6 +202,20 @@ impl StandbyController {
     }
 }
 
+/// Adds the head's comparison of an import to the status, or removes one that is outdated.
+fn note_comparison(inputs: &Inputs<'_>, status: &mut StandbyStatus) {
+    let Some(Source::Import(spec)) = &inputs.cluster.source else { return };
+    let Some(before) = inputs.cluster.side().filter(|side| side.phase != Phase::Primary) else { return };
+    // Replication skips a whole statement that names a skipped table, such as a RENAME TABLE into a copied database.
+    let is_requested = before.phase == Phase::Standby && spec.promote && !spec.skip_databases.is_empty();
+    let hash = Some(super::digest(&json!([spec.skip_databases, spec.skip_gtids])));
+    if is_requested || status.skip_hash != hash {
+        (status.compared, status.skip_hash) = (None, hash);
+    } else if status.compared.is_none() {
+        status.compared = inputs.head_report().and_then(|report| report.compared.clone()?.ok());
+    }
+}
+
 /// Returns the order for an instance, or `None` if its manager needs none.
 fn order(executor: &Executor<'_>, instance: &Instance) -> Option<Order> {
     let (cluster, report) = (executor.cluster, instance.report.as_ref()?);
@@ -197,6 +223,10 @@ fn order(executor: &Executor<'_>, instance: &Instance) -> Option<Order> {
     if cluster.source.is_none() && side.is_none() {
         let waits = own.stored.is_some() || report.has_data && report.phase == protocol::Phase::Preparing;
         return waits.then(|| Order { may_start: true, ..Order::default() });
+    }
+    if side.is_none() && !report.has_data && executor.routes.problem.is_some() {
+        // With only some of the routes, the manager could report that a source does not exist.
+        return None;
     }
     let is_head = match cluster.status.standby.as_ref().filter(|it| stored::is_read_only(it)) {
         Some(status) => status.head == Some(executor.state.name_of(instance)),

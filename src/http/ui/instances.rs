@@ -1,4 +1,4 @@
-//! The part of a cluster's page about the servers that Baton runs: the rollout, the instances and retained claims.
+//! The part of a cluster's page about the servers that Baton runs: the rollout, the instances, the standby and retained claims.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -24,6 +24,7 @@ struct Instances<'a> {
     rollout: &'a RolloutStatus,
     counts: String,
     services: String,
+    side: Option<(String, Vec<(&'static str, String)>)>,
     instances: &'a [InstanceStatus],
     now: Timestamp,
 }
@@ -42,5 +43,15 @@ impl Instances<'_> {
 pub(super) fn part(cluster: &MysqlCluster, now: Timestamp) -> Part {
     let Some(rollout) = instances::rollout(cluster) else { return Part::hidden(ID) };
     let (counts, services) = (instances::counts(rollout), instances::services(cluster));
-    Part::new(ID, &Instances { rollout, counts, services, instances: instances::all(cluster), now })
+    Part::new(
+        ID,
+        &Instances {
+            rollout,
+            counts,
+            services,
+            side: instances::side(cluster),
+            instances: instances::all(cluster),
+            now,
+        },
+    )
 }

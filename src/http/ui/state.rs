@@ -152,8 +152,9 @@ impl State {
             return Self { level, what, since, detail: cluster.pod_names().in_text(detail(cluster, first)) };
         }
         let off = |kind| condition(&cluster.object, kind).filter(|found| found.status != "True");
-        let found = [(Level::Major, "Ready"), (Level::Warning, "Replicating"), (Level::Warning, "FailoverReady")];
-        let found = found.into_iter().find_map(|(level, kind)| Some((level, off(kind)?)));
+        let warnings = ["Replicating", "FailoverReady", "StandbyReady"].map(|kind| (Level::Warning, kind));
+        let found =
+            [(Level::Major, "Ready")].into_iter().chain(warnings).find_map(|(level, kind)| Some((level, off(kind)?)));
         match found {
             Some((level, found)) => Self {
                 level: match found.status.as_str() {

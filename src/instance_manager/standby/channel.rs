@@ -2,16 +2,23 @@
 
 use std::time::Duration;
 
-use super::super::{files, manager::Manager, replay};
+use super::{
+    super::{files, manager::Manager, replay},
+    import,
+};
 use crate::{
-    backup::protocol::Server,
+    backup::{protocol::Server, standby::Import},
     core::{
         instances::protocol::CloneRequest,
         model::gtid::GtidSet,
         report::printable,
-        standby::report::{Obstacle, Reason},
+        standby::{
+            feed::Offer,
+            report::{Obstacle, Reason},
+        },
     },
     mysql::{
+        dialect::errant,
         dialect::instance::{
             offline::REPLAY_ERROR,
             server::kill,
@@ -33,23 +40,42 @@ pub(super) struct State {
     /// The receiver's last error.
     pub(super) error: Option<Obstacle>,
     received: GtidSet,
+    /// Whether a transaction is arriving.
+    is_queueing: bool,
+    source_uuid: String,
 }
 
 impl State {
     /// Returns `None` if the channel does not exist.
     pub(super) async fn read(manager: &Manager) -> Result<Option<Self>, SqlError> {
-        let Ok([receiver, applier, number, message, received]) = local::first(manager.query(STATE).await?) else {
+        let Ok([receiver, applier, number, message, received, queueing, source_uuid]) =
+            local::first(manager.query(STATE).await?)
+        else {
             return Ok(None);
         };
         // The rest of the message counts the attempts.
         let message = printable::line(message.split(". This was attempt").next().unwrap_or_default());
         let failed = || Reason::SourceUnavailable.because(format!("replication failed with error {number}: {message}"));
         let (error, received) = ((number != "0").then(failed), received.parse().unwrap_or_default());
-        Ok(Some(Self { receiver, applies: applier == "ON", error, received }))
+        Ok(Some(Self {
+            receiver,
+            applies: applier == "ON",
+            error,
+            received,
+            is_queueing: !queueing.is_empty(),
+            source_uuid,
+        }))
     }
 
     pub(super) fn receives(&self) -> bool {
         self.receiver == "ON"
+    }
+
+    /// Returns the transactions that have arrived, if nothing is arriving although another server offers more.
+    pub(super) fn idle_behind(&self, offer: &Offer, executed: &GtidSet) -> Option<GtidSet> {
+        let arrived = executed.union(&self.received);
+        let is_other = !offer.uuid.is_empty() && offer.uuid != self.source_uuid;
+        (is_other && !self.is_queueing && !arrived.contains(&offer.gtids)).then_some(arrived)
     }
 
     pub(super) fn has_stopped_receiving(&self) -> bool {
@@ -87,14 +113,25 @@ pub(super) async fn remove(manager: &Manager) -> Result<(), SqlError> {
     manager.connect().await?.execute(&format!("{STOP}; {RESET}")).await
 }
 
-/// Describes the error at which the applier has stopped. Returns `None` if it was stopped without one.
-pub(super) async fn applier_error(manager: &Manager) -> Result<Option<Obstacle>, SqlError> {
+/// Removes the channel after its applier has stopped, and describes the error at which it has. Returns `None` if there
+/// was none, or if an import has skipped the transaction.
+pub(super) async fn remove_stopped(manager: &Manager, import: Option<&Import>) -> Result<Option<Obstacle>, SqlError> {
     let row = local::first(manager.query(REPLAY_ERROR).await?).ok();
-    Ok(row.map(|[number, message, gtid, _]| {
-        let cause = replay::cause(&number, &message);
-        Reason::ApplyFailed.because(format!(
-            "the transaction {gtid} cannot be applied ({cause}); give this cluster the source's options, or start again \
-             with `kubectl baton recopy`"
-        ))
-    }))
+    remove(manager).await?;
+    let Some([number, message, gtid, _]) = row else { return Ok(None) };
+    let failed = gtid.parse::<GtidSet>().ok().filter(|set| !set.is_empty());
+    if let Some((set, _)) = failed.zip(import).filter(|(set, import)| import::skips(import, set, &message)) {
+        manager.connect().await?.execute(&errant::empty(&set)).await?;
+        tracing::info!(gtid, error = number, "skipped a transaction of the source");
+        return Ok(None);
+    }
+    let fix = match import {
+        Some(_) => "add it to spec.import.skipGtids to go on without it",
+        None => "check that this cluster has the source's options and enough space",
+    };
+    Ok(Some(Reason::ApplyFailed.because(format!(
+        "the transaction {gtid} cannot be applied ({}); the head's log has the statement; {fix}, or start again with \
+         `kubectl baton recopy`",
+        replay::cause(&number, &message)
+    ))))
 }

@@ -9,7 +9,9 @@ use super::{
     super::manager::Manager,
     archive,
     channel::{self, State},
-    current, follows, import, local, pause, phase, report,
+    current, follows, import, local, pause, phase,
+    promotion::Promotion,
+    report,
     source::{self, Seen},
 };
 use crate::{
@@ -20,7 +22,7 @@ use crate::{
         standby::{
             feed::{self, Tracker},
             report::{Obstacle, Reason, Route},
-            side::{Phase, Term},
+            side::Phase,
         },
     },
     mysql::{
@@ -31,14 +33,18 @@ use crate::{
 
 /// Time between two rounds on the head, during its promotion, and on the other servers.
 const INTERVALS: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(25), Duration::from_secs(2)];
-/// Time before a failed step is repeated.
-const RETRY: Duration = Duration::from_secs(10);
+/// Time before a failed step is repeated: usually, and during a promotion.
+const RETRY: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(1)];
+
+/// Time for which the channel may receive nothing while another server of the source has more. It then connects again,
+/// because a Service does not end the connections to a replica that it has removed.
+const IDLE: Duration = Duration::from_secs(10);
 
 /// The work of the channel.
 #[derive(Debug)]
 enum Running {
-    /// Replication from the source with this login.
-    Replication(CloneRequest),
+    /// Replication from the source with this login and filter.
+    Replication(CloneRequest, Option<String>),
     /// Applying relay logs from the archive, until the server has this set.
     Batch(GtidSet),
 }
@@ -52,18 +58,9 @@ struct Follower {
     failure: Option<(Instant, Obstacle)>,
     /// A history, and the sequence number before which the server has all of its segments.
     applied: (String, u64),
+    /// The transactions with which the channel is idle although the source has more, and the time since then.
+    idle: Option<(GtidSet, Instant)>,
     promotion: Option<Promotion>,
-}
-
-/// A promotion in progress.
-#[derive(Debug)]
-struct Promotion {
-    term: Term,
-    began: Instant,
-    /// The transactions to wait for.
-    goal: Option<GtidSet>,
-    /// Whether the server has got all that it will get.
-    is_complete: bool,
 }
 
 /// The inputs of one round.
@@ -100,7 +97,7 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
         if let Err(error) = Box::pin(round).await {
             tracing::warn!(%error, "failed to follow the source; retrying");
             let obstacle = error.code.map(|_| Reason::ApplyFailed.because(error.message));
-            report(manager, |it| it.obstacle = obstacle.or(it.obstacle.take()));
+            report(manager, |it| (it.obstacle, it.finished) = (obstacle.or(it.obstacle.take()), false));
             pause(&mut orders, Duration::from_secs(1)).await;
         }
         let index = if follows(&order) { usize::from(phase(&order) == Some(Phase::Promoting)) } else { 2 };
@@ -128,15 +125,15 @@ impl Follower {
         if self.is_complete(&round) {
             return self.finish(&round).await;
         }
+        report(manager, |it| it.finished = false);
         let (route, obstacle) = match Box::pin(self.advance(&round, extra)).await {
             Ok(route) => (route, None),
             Err(Failure::Blocked(obstacle)) => (None, Some(obstacle)),
             Err(Failure::Local(error)) => return Err(error),
         };
-        // A promotion that accepts a loss takes what it can get.
-        let accepts_loss = |it: &&mut Promotion| it.term.gtids.is_none() && it.goal.is_some();
-        if let Some(promotion) = self.promotion.as_mut().filter(accepts_loss) {
-            promotion.is_complete = route.is_none();
+        if let Some(promotion) = self.promotion.as_mut().filter(|_| route.is_none()) {
+            let may_pass = obstacle.as_ref().is_some_and(|it| it.reason == Reason::SourceUnavailable);
+            promotion.note_stall(&round.executed, may_pass);
         }
         if obstacle != report(manager, |it| it.obstacle.clone()) {
             let reason = obstacle.as_ref().map(|it| it.message.as_str());
@@ -150,23 +147,8 @@ impl Follower {
     fn is_complete(&mut self, round: &Round<'_>) -> bool {
         let term = round.order.side.as_ref().filter(|side| side.phase == Phase::Promoting).map(|side| &side.term);
         self.promotion.take_if(|promotion| Some(&promotion.term) != term);
-        let Some(term) = term else { return false };
-        let promotion = self.promotion.get_or_insert_with(|| Promotion {
-            term: term.clone(),
-            began: Instant::now(),
-            goal: term.gtids.clone(),
-            is_complete: false,
-        });
-        let is_fresh = round.seen.is_newer_than(promotion.began);
-        if let Some(import) = round.order.import.as_ref().filter(|import| !import.accepts_loss) {
-            let offer = round.seen.offers.available().next().filter(|_| is_fresh && round.seen.remains.is_final);
-            promotion.is_complete |= !import.compares && offer.is_some_and(|offer| offer.gtids == round.executed);
-            promotion.goal = None;
-        } else if promotion.goal.is_none() && is_fresh {
-            promotion.goal = Some(round.seen.offers.gtids());
-        }
-        promotion.is_complete |= promotion.goal.as_ref().is_some_and(|goal| round.executed.contains(goal));
-        promotion.is_complete
+        let promotion = term.map(|term| self.promotion.get_or_insert_with(|| Promotion::new(term)));
+        promotion.is_some_and(|it| it.is_complete(round.order.import.as_ref(), &round.seen, &round.executed))
     }
 
     /// Removes the channel and prepares the scheduled events, and then reports that the server can be promoted.
@@ -182,14 +164,17 @@ impl Follower {
         {
             local::set_events(manager, &order.accounts, enabled).await?;
         }
-        report(manager, |it| (it.finished, it.route, it.obstacle) = (it.stored == order.side, None, None));
+        let epoch = local::newest_epoch(manager).await?;
+        report(manager, |it| {
+            (it.finished, it.epoch, it.route, it.obstacle) = (it.stored == order.side, epoch, None, None)
+        });
         Ok(())
     }
 
     /// Takes the next step, and returns the route in use. `extra` are the transactions that the source lacks.
     async fn advance(&mut self, round: &Round<'_>, extra: Option<GtidSet>) -> Result<Option<Route>, Failure> {
         let Round { manager, executed, .. } = round;
-        self.failure.take_if(|(at, _)| at.elapsed() >= RETRY);
+        self.failure.take_if(|(at, _)| at.elapsed() >= RETRY[usize::from(self.promotion.is_some())]);
         let version = manager.update(|state| state.report.version.as_ref()?.parse().ok()).unwrap_or(OLDEST);
         let route = match (extra, &self.failure) {
             _ if !manager.settings.has_source => {
@@ -206,8 +191,9 @@ impl Follower {
         let route = route.map_err(Failure::Blocked)?;
         match (route, &round.order.server) {
             (Some(Route::Replication), Some(login)) => {
-                channel::start(manager, login, round.order.import.as_ref().map(import::filter).as_deref()).await?;
-                self.running = Some(Running::Replication(login.clone()));
+                let filter = round.order.import.as_ref().map(import::filter);
+                channel::start(manager, login, filter.as_deref()).await?;
+                (self.running, self.idle) = (Some(Running::Replication(login.clone(), filter)), None);
             }
             (Some(Route::Repository), _) => Box::pin(self.start_batch(round, version)).await?,
             _ => {}
@@ -218,21 +204,24 @@ impl Follower {
     /// Keeps the channel while it does useful work, and removes it otherwise.
     async fn supervise(
         &mut self,
-        Round { manager, order, executed, .. }: &Round<'_>,
+        round @ Round { manager, order, executed, .. }: &Round<'_>,
         state: &State,
         route: Result<Option<Route>, Obstacle>,
     ) -> Result<Option<Route>, Failure> {
+        let is_stuck = self.is_stuck(round, state);
         let unread = route.as_ref().is_err_and(|it| it.reason == Reason::SourceUnavailable) && self.failure.is_none();
         let wanted = route == Ok(Some(Route::Replication)) || unread && state.receives();
         match &self.running {
             Some(_) if !state.applies => {
-                self.failure = channel::applier_error(manager).await?.map(|error| (Instant::now(), error));
-                channel::remove(manager).await?;
+                let failure = channel::remove_stopped(manager, order.import.as_ref()).await?;
+                self.failure = failure.map(|failure| (Instant::now(), failure));
             }
             Some(Running::Batch(goal)) if !executed.contains(goal) => return Ok(Some(Route::Repository)),
-            Some(Running::Replication(login)) => {
+            Some(Running::Replication(login, filter)) => {
                 let error = state.error.clone().filter(|_| !state.receives());
-                if wanted && order.server.as_ref() == Some(login) && !state.has_stopped_receiving() {
+                let is_current =
+                    order.server.as_ref() == Some(login) && order.import.as_ref().map(import::filter) == *filter;
+                if wanted && is_current && !is_stuck && !state.has_stopped_receiving() {
                     return error.map_or(Ok(Some(Route::Replication)), |error| Err(Failure::Blocked(error)));
                 }
                 if channel::drain(manager, state, executed).await? && wanted {
@@ -242,6 +231,14 @@ impl Follower {
             _ => channel::remove(manager).await?,
         }
         self.failure.clone().map_or(route, |(_, failure)| Err(failure)).map_err(Failure::Blocked)
+    }
+
+    /// Checks whether the channel has been [`IDLE`].
+    fn is_stuck(&mut self, round: &Round<'_>, state: &State) -> bool {
+        let offer = round.seen.offers.server.iter().flatten().next().filter(|_| state.receives());
+        let (arrived, before) = (offer.and_then(|offer| state.idle_behind(offer, &round.executed)), self.idle.take());
+        self.idle = arrived.map(|now| before.filter(|(then, _)| *then == now).unwrap_or((now, Instant::now())));
+        self.idle.as_ref().is_some_and(|(_, since)| since.elapsed() >= IDLE)
     }
 
     async fn start_batch(&mut self, round: &Round<'_>, version: Version) -> Result<(), Failure> {

@@ -13,7 +13,7 @@ pub(super) use self::{
 };
 use crate::{
     backup::{protocol::Server, standby::Import},
-    core::instances::protocol::CloneRequest,
+    core::{instances::protocol::CloneRequest, model::gtid::GtidSet},
 };
 
 fn selection(import: &Import) -> Selection {
@@ -27,4 +27,9 @@ fn source(login: &CloneRequest) -> Result<Source, String> {
 /// Returns the replication filter, which ignores the provider's own tables and the databases that were not copied.
 pub(super) fn filter(import: &Import) -> String {
     baton_import::replication_filter(&selection(import))
+}
+
+/// Checks whether the transaction `failed`, for which the applier has reported `error`, is to be skipped.
+pub(super) fn skips(import: &Import, failed: &GtidSet, error: &str) -> bool {
+    import.skip_gtids.contains(failed) || selection(import).excludes_failed_statement(error)
 }

@@ -1,4 +1,4 @@
-//! Changes a read-only server without a transaction: its generated accounts, and the status of its scheduled events.
+//! Prepares a read-only server without a transaction: its generated accounts, its scheduled events, and its next epoch.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ use crate::{
                 server::BLOCK_WRITES,
                 standby::{BEGIN_LOCAL_CHANGE, SCHEDULER, set_scheduler},
             },
+            promotion::{EPOCH_NEWEST, EPOCH_TABLE},
         },
         local::{Login, Sql, SqlError},
     },
@@ -52,6 +53,14 @@ pub(super) async fn set_events(manager: &Manager, own: &[Account], enabled: &BTr
         }
     }
     end(manager, sql).await
+}
+
+/// Returns the highest epoch that either side has used, or 0.
+pub(super) async fn newest_epoch(manager: &Manager) -> Result<i64, SqlError> {
+    if manager.query(EPOCH_TABLE).await?.concat() != ["1"] {
+        return Ok(0);
+    }
+    Ok(manager.query(EPOCH_NEWEST).await?.concat().concat().parse().unwrap_or_default())
 }
 
 /// Opens a session that may write. Also returns whether the event scheduler ran, which must not run events meanwhile.

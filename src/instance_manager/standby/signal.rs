@@ -20,7 +20,8 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
     loop {
         let order = current(&mut orders).await;
         let (is_standby_head, current_us) = (follows(&order), report(manager, |it| it.current_us));
-        let signal = order.side.map(|side| Signal { side, is_standby_head, current_us });
+        let other_gtids = report(manager, |it| Some(it.source.as_ref()?.gtids.clone()));
+        let signal = order.side.map(|side| Signal { side, is_standby_head, current_us, other_gtids });
         let statement = set_signal(&serde_json::json!(signal).to_string());
         let login = manager.current_login();
         let set = session.run(&login, |sql: &mut Sql| {

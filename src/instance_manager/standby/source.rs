@@ -29,7 +29,7 @@ use crate::{
         },
     },
     mysql::{
-        dialect::instance::standby::{SIGNAL, SOURCE},
+        dialect::instance::standby::{SIGNAL, SOURCE, SOURCE_STALLED},
         local::{self, SqlError},
         session::{ConnectionHints, Session},
     },
@@ -37,6 +37,8 @@ use crate::{
 
 /// Time for one reading. A promotion after a disaster and the start of a former primary wait for it.
 const TIMEOUT_MS: u64 = 4000;
+/// Time for which a route must fail before a promotion that accepts a loss goes on without it.
+pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// Interval at which the source's history is searched again, because a recreated source has a new one.
 const SEARCH: Duration = Duration::from_secs(60);
 
@@ -46,21 +48,34 @@ pub(super) struct Seen {
     pub(super) offers: Offers,
     /// The source's history, and the sequence number at its end.
     pub(super) history: Option<(Opened, u64)>,
+    /// Whether the repository could be read, and has no archive.
+    has_no_archive: bool,
     /// The state of the source of an import.
     pub(super) remains: Remains,
-    /// For the server and the repository: the start of the last attempt, and the state that the source published.
+    /// For the server and the repository: the start of the last attempt, the start of the current run of failed attempts,
+    /// and the state that the source published.
     attempts: [Option<Instant>; 2],
+    failing_since: [Option<Instant>; 2],
     sides: [Option<Side>; 2],
 }
 
 impl Seen {
-    /// Checks whether every route that works was read after `time`.
+    /// Checks whether each route was read after `time`, or has been failing for [`PATIENCE`].
     pub(super) fn is_newer_than(&self, time: Instant) -> bool {
-        let offers = [&self.offers.server, &self.offers.repository];
-        offers
-            .into_iter()
-            .zip(self.attempts)
-            .all(|(offer, at)| at >= Some(time) || at.is_some() && !matches!(offer, Some(Ok(_))))
+        [&self.offers.server, &self.offers.repository].into_iter().enumerate().all(|(index, offer)| match offer {
+            None => self.attempts[index].is_some(),
+            Some(Ok(_)) => self.attempts[index] >= Some(time),
+            Some(Err(_)) => self.failing_since[index].is_some_and(|since| since.elapsed() >= PATIENCE),
+        })
+    }
+
+    /// Stores a reading of the server (`index` 0) or of the repository. `None` stands for a route that the spec lacks.
+    pub(super) fn note(&mut self, index: usize, began: Instant, reading: Option<Reading>) {
+        self.attempts[index] = Some(began);
+        self.failing_since[index] = matches!(reading, Some(Err(_))).then(|| self.failing_since[index].unwrap_or(began));
+        self.sides[index] = reading.as_ref().and_then(|it| it.as_ref().ok()?.1.clone());
+        let offer = if index == 0 { &mut self.offers.server } else { &mut self.offers.repository };
+        *offer = reading.map(|reading| reading.map(|(offer, _)| offer));
     }
 }
 
@@ -98,7 +113,7 @@ async fn watch_server(manager: &Manager) -> Infallible {
             }
             None => None,
         };
-        publish(manager, 0, began, reading, |seen| seen.remains = import.remains.clone());
+        publish(manager, &order, (0, began), reading, |seen| seen.remains = import.remains.clone());
         pause(&mut orders, interval(&order, Duration::from_millis(400))).await;
     }
 }
@@ -107,15 +122,20 @@ async fn watch_repository(manager: &Manager) -> Infallible {
     let (mut orders, mut kept) = (manager.standby.order.subscribe(), None);
     loop {
         let (order, began) = (current(&mut orders).await, Instant::now());
-        let mut history = None;
+        let (mut history, mut has_no_archive) = (None, false);
         let reading = match &order.repository {
             Some(archive) => {
-                let read = async { read_repository(archive, &mut kept, &mut history).await.map_err(obstacle) };
+                let read = async {
+                    let read = read_repository(archive, &mut kept, &mut history).await;
+                    read.inspect_err(|error| has_no_archive = error.kind == Kind::TargetUnreachable).map_err(obstacle)
+                };
                 Some(within(Box::pin(read), "the source's repository").await)
             }
             None => None,
         };
-        publish(manager, 1, began, reading, |seen| seen.history = history);
+        publish(manager, &order, (1, began), reading, |seen| {
+            (seen.history, seen.has_no_archive) = (history, has_no_archive)
+        });
         pause(&mut orders, interval(&order, Duration::from_secs(2))).await;
     }
 }
@@ -125,19 +145,27 @@ async fn within(read: impl Future<Output = Reading>, what: &str) -> Reading {
     timeout(Duration::from_millis(TIMEOUT_MS), read).await.unwrap_or_else(silent)
 }
 
-fn publish(manager: &Manager, index: usize, began: Instant, reading: Option<Reading>, more: impl FnOnce(&mut Seen)) {
+fn publish(
+    manager: &Manager,
+    order: &Order,
+    (index, began): (usize, Instant),
+    reading: Option<Reading>,
+    more: impl FnOnce(&mut Seen),
+) {
     manager.standby.seen.send_modify(|seen| {
         more(seen);
-        seen.attempts[index] = Some(began);
-        seen.sides[index] = reading.as_ref().and_then(|it| it.as_ref().ok()?.1.clone());
-        let offer = if index == 0 { &mut seen.offers.server } else { &mut seen.offers.repository };
-        *offer = reading.map(|reading| reading.map(|(offer, _)| offer));
+        seen.note(index, began, reading);
         let side = seen.sides.iter().rev().flatten().max_by_key(|side| side.term.number).cloned();
         let until_us = seen.offers.available().map(|offer| offer.until_us).max();
         let source = until_us.map(|until_us| Source { side, gtids: seen.offers.gtids(), until_us });
         let failure = seen.offers.failure().map(|failure| failure.message.clone());
         let checked = seen.attempts.iter().all(Option::is_some);
-        report(manager, |it| (it.source, it.source_failure, it.checked) = (source, failure, checked));
+        let is_absent = source.is_none()
+            && seen.offers.server.is_some() == order.server.is_some()
+            && if order.repository.is_some() { seen.has_no_archive } else { order.server.is_some() };
+        report(manager, |it| {
+            (it.source, it.source_failure, it.checked, it.source_is_absent) = (source, failure, checked, is_absent);
+        });
     });
 }
 
@@ -172,23 +200,28 @@ async fn read_server(
         }
     };
     let until_us = Timestamp::now().as_microsecond();
-    let ([purged, gtids], side) = match import {
-        Some(reader) => (reader.read(&mut session).await.map_err(failed)?, None),
+    let (offer, side) = match import {
+        Some(reader) => {
+            let [purged, gtids] = reader.read(&mut session).await.map_err(failed)?;
+            (Offer { purged, gtids, ..Offer::default() }, None)
+        }
         None => read_side(&mut session).await.map_err(failed)?,
     };
     let (version, is_primary) = (Some(session.version), is_primary(side.as_ref()));
-    *kept = Some((login.clone(), session));
-    Ok((Offer { gtids, purged, until_us, version, is_primary }, side))
+    // A new connection can reach a replica that works.
+    *kept = (!offer.is_stalled).then(|| (login.clone(), session));
+    Ok((Offer { until_us, version, is_primary, ..offer }, side))
 }
 
-/// Returns the purged transactions of the other side's server, all of its transactions, and the side's state.
-async fn read_side(session: &mut Session) -> Result<([GtidSet; 2], Option<Side>), String> {
+/// Returns the transactions of the other side's server, and the side's state.
+async fn read_side(session: &mut Session) -> Result<(Offer, Option<Side>), String> {
     let mut rows =
         async |text| session.text_rows("a query on the source", text, TIMEOUT_MS).await.map_err(|it| it.to_string());
     let side = Signal::parse(&rows(SIGNAL).await?).map(|signal| signal.side);
+    let [uuid, stalled] = local::first(rows(SOURCE_STALLED).await?).map_err(|error| error.message)?;
     let sets = local::first(rows(SOURCE).await?).map_err(|error| error.message)?;
-    let [purged, gtids] = sets.map(|text: String| text.parse().map_err(|error| format!("{error}")));
-    Ok(([purged?, gtids?], side))
+    let [purged, gtids] = sets.map(|text: String| text.parse::<GtidSet>().map_err(|error| format!("{error}")));
+    Ok((Offer { purged: purged?, gtids: gtids?, is_stalled: stalled == "1", uuid, ..Offer::default() }, side))
 }
 
 /// Reads the head of the source's archive. `kept` holds the history between two readings, and `read` gets
@@ -211,5 +244,5 @@ async fn read_repository(
     let (end, side) = (head.end, head.checkpoint.side);
     let (until_us, version, is_primary) =
         (end.until.as_microsecond(), end.version.parse().ok(), is_primary(side.as_ref()));
-    Ok((Offer { gtids: end.gtids, purged: <_>::default(), until_us, version, is_primary }, side))
+    Ok((Offer { gtids: end.gtids, until_us, version, is_primary, ..Offer::default() }, side))
 }

@@ -118,10 +118,17 @@ pub struct Import {
     #[serde(flatten)]
     pub server: SourceServer,
 
-    /// Databases that are neither copied nor followed. A change takes effect with the next copy.
+    /// Databases that are neither copied nor followed. After a change, the data is compared again. A database that
+    /// is removed from the list needs a new copy, and one that is added keeps the rows that it has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), inner(length(min = 1, max = 64)))]
     pub skip_databases: Vec<String>,
+
+    /// GTID set of transactions that are skipped if they cannot be applied. After a change, the data is compared again.
+    /// Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 38, max = 4096))]
+    pub skip_gtids: Option<String>,
 
     /// Number of sessions that copy and compare in parallel. Default: 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -185,7 +192,8 @@ pub struct StandbyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_until: Option<Time>,
 
-    /// What a promotion without the source would lose now.
+    /// The commits that a promotion with acceptDataLoss would lose now, for example "at most the source's commits of the last
+    /// 20 s".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub would_lose: Option<String>,
 
@@ -196,6 +204,10 @@ pub struct StandbyStatus {
     /// Outcome of the comparison of an import, if the data was equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compared: Option<String>,
+
+    /// Hash of the values of skipDatabases and skipGtids for which compared holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skip_hash: Option<String>,
 
     /// Hashes of the names of the scheduled events that run on the primary side.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -161,8 +161,14 @@ impl<'a> Rounds<'a> {
         primary.refresh().await?;
         // The archive of a restored cluster starts where the restore ended (`gtid_purged`). Until the cluster has its
         // own backup, restores combine this archive with a backup of the original cluster.
-        let beginning = if assignment.history.origin.is_some() { &primary.seen.purged } else { &primary.seen.executed };
-        Ok(Log::resume(&catalog, &primary.seen.executed, beginning))
+        let (purged, executed) = (&primary.seen.purged, &primary.seen.executed);
+        let beginning = match primary.signal.as_ref().and_then(|signal| signal.other_gtids.as_ref()) {
+            _ if assignment.history.origin.is_some() => purged.clone(),
+            // A recreated cluster has a new history, which its standby must be able to continue with.
+            Some(other) => other.intersect(executed).union(purged),
+            None => executed.clone(),
+        };
+        Ok(Log::resume(&catalog, executed, &beginning))
     }
 }
 

@@ -14,7 +14,7 @@ const MARKS_MAX: usize = 512;
 const SHOWN_MAX: usize = 300;
 
 /// The source's transactions, as one route offers them.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Offer {
     /// The transactions.
     pub gtids: GtidSet,
@@ -26,6 +26,10 @@ pub struct Offer {
     pub version: Option<Version>,
     /// Whether the source has the primary role. Otherwise it may be behind this cluster.
     pub is_primary: bool,
+    /// Whether the server is a replica whose replication has stopped. `until_us` then proves nothing.
+    pub is_stalled: bool,
+    /// The server's `server_uuid`. Empty for a repository and for an import.
+    pub uuid: String,
 }
 
 /// The result of the last attempt to read each route. `None` for a route that the spec lacks.
@@ -88,6 +92,9 @@ impl Offer {
         if !running && !executed.contains(&self.purged) {
             return Err(fell_behind("the source has purged binary logs"));
         }
+        if self.is_stalled && executed.contains(&self.gtids) {
+            return Err(Reason::SourceUnavailable.because("the other side's replica has stopped replicating"));
+        }
         Ok(running || self.gtids.contains(executed))
     }
 }
@@ -137,7 +144,7 @@ pub struct Tracker {
 impl Tracker {
     /// Notes the state at `now_us`. Returns the transactions that the source is proven to lack, if there are any.
     pub fn observe(&mut self, executed: &GtidSet, offers: &Offers, now_us: i64) -> Option<GtidSet> {
-        let related = offers.available().filter(|offer| is_related(executed, &offer.gtids));
+        let related = offers.available().filter(|offer| !offer.is_stalled && is_related(executed, &offer.gtids));
         let newest = related.max_by_key(|offer| offer.until_us);
         if let Some(offer) = newest.filter(|it| self.marks.back().is_none_or(|(at, _)| *at < it.until_us)) {
             if self.marks.len() >= MARKS_MAX {
@@ -166,8 +173,8 @@ mod tests {
     const VERSION: Version = Version::mysql(8, 4, 2);
 
     fn offer(last: u64, until_s: i64) -> Offer {
-        let (gtids, purged) = (transactions(1, last), GtidSet::default());
-        Offer { gtids, purged, until_us: until_s * SECOND, version: Some(VERSION), is_primary: true }
+        let (gtids, until_us) = (transactions(1, last), until_s * SECOND);
+        Offer { gtids, until_us, version: Some(VERSION), is_primary: true, ..Offer::default() }
     }
 
     fn by_server(offer: Offer) -> Offers {
@@ -197,6 +204,17 @@ mod tests {
         let newer = Offer { version: Some(Version::mysql(9, 7, 0)), ..offer(20, 0) };
         assert_eq!(route(&by_server(newer)), Err(Reason::SourceTooNew));
         assert_eq!(route(&by_server(offer(9, 0))), Ok(None));
+    }
+
+    #[test]
+    fn stalled_replica_is_drained_but_proves_no_currency() {
+        let stalled = |last| by_server(Offer { is_stalled: true, ..offer(last, 9) });
+        assert_eq!(route(&stalled(12)), Ok(Some(Route::Replication)));
+        assert_eq!(route(&stalled(10)), Err(Reason::SourceUnavailable));
+        assert_eq!(route(&Offers { repository: Some(Ok(offer(18, 0))), ..stalled(10) }), Ok(Some(Route::Repository)));
+        let mut tracker = Tracker::default();
+        tracker.observe(&transactions(1, 10), &stalled(10), 9 * SECOND);
+        assert_eq!(tracker.current_us, None);
     }
 
     #[test]

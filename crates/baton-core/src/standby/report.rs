@@ -17,6 +17,8 @@ pub struct Report {
     pub checked: bool,
     /// The source, if it can be read.
     pub source: Option<Source>,
+    /// Whether the source may not exist yet: its repository has no archive, and its server cannot be read.
+    pub source_is_absent: bool,
     /// The reason why a route to the source cannot be read.
     pub source_failure: Option<String>,
     /// The server's `gtid_executed`.
@@ -29,6 +31,8 @@ pub struct Report {
     pub obstacle: Option<Obstacle>,
     /// Whether the server has stopped following, and is ready for the promotion.
     pub finished: bool,
+    /// The highest epoch in the table `baton.epoch` of a server that has finished.
+    pub epoch: i64,
     /// Outcome of the comparison of an import: its description if the data is equal.
     pub compared: Option<Result<String, String>>,
 }

@@ -27,6 +27,9 @@ pub struct Side {
     /// Hashes of the names of the scheduled events that are enabled on the primary side.
     #[serde(default)]
     pub events: Option<BTreeSet<String>>,
+    /// The reason of the condition `StandbyReady` of a standby that does not follow. It only informs the other side.
+    #[serde(default)]
+    pub obstacle: Option<String>,
 }
 
 /// A period in which only one side may be writable.
@@ -67,6 +70,8 @@ pub struct Facts<'a> {
     pub peer: Option<&'a Side>,
     /// Whether a server of this cluster has data.
     pub has_data: bool,
+    /// The transactions of this cluster.
+    pub executed: GtidSet,
     /// The transactions of the fenced primary, once it is proven to have every confirmed commit.
     pub fenced: Option<GtidSet>,
     /// The transactions of the head, once it has stopped following and the other servers are in line with it.
@@ -87,7 +92,7 @@ impl Side {
         };
         let holder = if phase == Phase::Primary { id } else { "" }.to_owned();
         let term = Term { number: 1, holder, gtids: None };
-        Self { id: id.to_owned(), phase, term, wants_primary: facts.wants_primary, events: None }
+        Self { id: id.to_owned(), phase, term, wants_primary: facts.wants_primary, events: None, obstacle: None }
     }
 
     /// Checks whether this side holds the highest term that it knows.
@@ -101,7 +106,7 @@ impl Side {
     pub fn next(&self, facts: &Facts<'_>) -> Self {
         let mut next = Self { wants_primary: facts.wants_primary, ..self.clone() };
         if let Some(peer) = facts.peer {
-            next.learn(peer);
+            next.learn(peer, &facts.executed);
         }
         match next.phase {
             Phase::Copying if facts.has_data => next.phase = Phase::Standby,
@@ -112,19 +117,21 @@ impl Side {
             Phase::Primary => next.phase = Phase::Demoting,
             Phase::Demoting => {
                 if let Some((gtids, peer)) = facts.fenced.clone().zip(facts.peer) {
-                    next.pass_term(peer, Some(gtids));
+                    next.demote(peer, gtids);
                 }
             }
         }
         next
     }
 
-    /// Adopts a higher term. A side that was writable has been replaced then, even if that term is its own again.
-    fn learn(&mut self, peer: &Self) {
+    /// Adopts a higher term. A side that was writable has been replaced then, unless that term is its own and it has the
+    /// term's transactions. It had only forgotten the term then, as when `spec.standby` is removed and added again.
+    fn learn(&mut self, peer: &Self, executed: &GtidSet) {
         let unknown = self.term.holder.is_empty() && peer.term.number == self.term.number;
         if peer.term.number > self.term.number || unknown {
             self.term = peer.term.clone();
-            if self.phase != Phase::Copying {
+            let is_own = self.holds_term() && self.term.gtids.as_ref().is_none_or(|gtids| executed.contains(gtids));
+            if self.phase == Phase::Promoting || self.phase != Phase::Copying && !is_own {
                 self.phase = Phase::Standby;
             }
         }
@@ -154,6 +161,16 @@ impl Side {
         let asks = |peer: &&Self| peer.wants_primary && peer.term.number == self.term.number && !peer.holds_term();
         if let Some(peer) = facts.peer.filter(asks).filter(|_| self.holds_term()) {
             self.pass_term(peer, self.term.gtids.clone());
+        }
+    }
+
+    /// Ends a demotion. Two clusters that were created apart both hold the first term, and the one that yields must not
+    /// fence the other with a new term.
+    fn demote(&mut self, peer: &Self, gtids: GtidSet) {
+        if peer.phase == Phase::Primary && peer.holds_term() && peer.term.number == self.term.number {
+            (self.term, self.phase) = (peer.term.clone(), Phase::Standby);
+        } else {
+            self.pass_term(peer, Some(gtids));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::head;
 use crate::{
     failover::{candidate, reopen},
     model::{
@@ -78,6 +79,31 @@ pub fn final_set(snapshot: &Snapshot, policy: &Policy) -> Result<GtidSet, String
     reopen::objection(snapshot, policy, addr, true).map_or_else(|| Ok(seen.executed.clone()), Err)
 }
 
+/// Checks that the head, which has `executed`, can fail right after its promotion: no other server is ahead of it, and as
+/// many have all its transactions as a commit needs ACKs. Servers that a client wrote to do not count.
+///
+/// # Errors
+/// The server that the promotion waits for.
+pub fn require_in_line(snapshot: &Snapshot, policy: &Policy, executed: &GtidSet) -> Result<(), String> {
+    let others = snapshot.servers.iter().filter(|(addr, _)| snapshot.primary.as_ref() != Some(addr));
+    let clean = others.filter_map(|(addr, state)| {
+        Some((addr, state.answering().filter(|seen| !head::has_own_writes(state, seen))?.total()))
+    });
+    let totals = Vec::from_iter(clean);
+    if let Some((addr, _)) = totals.iter().find(|(_, total)| !executed.contains(total)) {
+        return Err(format!("{addr} is ahead of the head, and is about to replace it"));
+    }
+    let behind = Vec::from_iter(totals.iter().filter(|(_, total)| total != executed).map(|it| it.0.to_string()));
+    let acks = policy.semi_sync.map_or(0, |spec| spec.acks as usize).min(totals.len());
+    if totals.len() - behind.len() >= acks {
+        return Ok(());
+    }
+    Err(format!(
+        "waiting for the last transactions to reach {}; if that lasts, check status.servers, and replace that instance",
+        behind.join(" or ")
+    ))
+}
+
 fn fence(seen: &Observation) -> Step {
     // With the source side of semi-sync on, an applier would wait for ACKs that no replica sends (M10).
     match () {
@@ -142,7 +168,7 @@ mod tests {
     use crate::{
         model::{
             observation::FailureKind,
-            policy::{InstanceRole, ServerFacts},
+            policy::{InstanceRole, SemiSync, ServerFacts},
         },
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
@@ -192,6 +218,16 @@ mod tests {
         assert_eq!(actions(&mut cluster, &policy), ["r2 Repoint"], "the old head is ahead");
         cluster.server("r1").observation.executed = transactions(1, 101);
         assert_eq!(actions(&mut cluster, &policy), ["p Repoint", "r2 Repoint"]);
+    }
+
+    #[test]
+    fn promotion_waits_for_a_copy_of_the_last_transactions_and_for_a_server_that_is_ahead() {
+        let (mut cluster, mut policy) = (fenced(), policy_in(Mode::Standby(Some("p".to_owned()))));
+        policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+        let mut check = |last| require_in_line(&cluster.look(), &policy, &transactions(1, last));
+        assert_eq!(check(100), Ok(()));
+        assert!(check(101).unwrap_err().contains("r1:3306 or r2:3306"));
+        assert!(check(99).unwrap_err().contains("is ahead"));
     }
 
     #[test]

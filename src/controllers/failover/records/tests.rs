@@ -8,6 +8,7 @@ mod names;
 mod rebuilds;
 mod relocations;
 mod requests;
+mod standby;
 
 use kube::api::DeleteParams;
 use serde_json::json;

@@ -4,7 +4,9 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
+    super::members::STOPPED,
     facts::Inputs,
+    recopy,
     source::{Routes, Source},
     stored,
 };
@@ -20,7 +22,7 @@ use crate::{
         model::gtid::GtidSet,
         standby::{
             feed,
-            report::{Obstacle, Reason, Route},
+            report::{Obstacle, Reason, Report, Route},
             side::{Phase, Side},
         },
     },
@@ -31,8 +33,6 @@ use crate::{
 const STEPS: [u64; 8] = [2, 20, 60, 300, 1800, 7200, 28_800, 86_400];
 /// Time for which the lag must be lower before the status shows that, and between two writes of `currentUntil`.
 const STEADY: SignedDuration = SignedDuration::from_secs(30);
-/// Time for which the status keeps the last condition while no head reports, as during a change of the head.
-const GRACE: SignedDuration = SignedDuration::from_secs(15);
 
 /// A true condition's reason and message, or the obstacle.
 type Verdict = Result<(&'static str, String), Obstacle>;
@@ -48,8 +48,6 @@ pub(super) struct Gauge {
     /// Last time at which the lag needed the step in the status, and at which `currentUntil` was changed.
     needed_at: Timestamp,
     written_at: Timestamp,
-    /// Time since which the head's state is unknown.
-    unknown_since: Option<Timestamp>,
     /// On the primary side: transactions that the standby lacks, and the time at which this side had them.
     sent: Option<(Timestamp, GtidSet)>,
 }
@@ -71,9 +69,7 @@ impl Gauge {
             (None, _) => {
                 Err(unavailable("the volumes belong to a standby; add spec.standby, and promote it if need be"))
             }
-            (Some(Source::Import(_)), Phase::Primary) => {
-                Ok(("Imported", "the import has ended; remove spec.import".to_owned()))
-            }
+            (Some(Source::Import(_)), Phase::Primary) => imported(inputs),
             _ if side.phase != Phase::Primary && is_writable(inputs) => Err(Reason::ChangingSides
                 .because("a server still accepts writes; if that lasts, check the condition Stalled")),
             (Some(_), _) if let Some(problem) = &routes.problem => Err(unavailable(problem)),
@@ -82,18 +78,16 @@ impl Gauge {
             (Some(spec), Phase::Primary) => self.of_primary(inputs, spec, &side, now),
             (Some(spec), _) => self.of_standby(inputs, spec, &side, status),
         };
-        let before = inputs.cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY);
-        let is_unknown = inputs.head_report().is_none_or(|it| it.obstacle.is_none() && it.current_us.is_none());
-        self.unknown_since = (side.phase == Phase::Standby && is_unknown).then(|| self.unknown_since.unwrap_or(now));
-        let is_brief = self.unknown_since.is_some_and(|since| now.duration_since(since) < GRACE);
-        if let Some(before) = before.filter(|it| is_brief && it.reason == "Following" && !side.wants_primary) {
-            return DesiredCondition::new(STANDBY_READY, Truth::True, &before.reason, &before.message);
-        }
         self.show(inputs, &side, status, now);
+        if inputs.state.spec.stopped {
+            let message = "the instances are stopped, so this side neither follows nor changes its role";
+            return DesiredCondition::new(STANDBY_READY, Truth::Unknown, STOPPED, message);
+        }
         match verdict {
             Ok((reason, message)) => DesiredCondition::new(STANDBY_READY, Truth::True, reason, &message),
             Err(Obstacle { reason, mut message }) => {
                 message.extend(export_failure.map(|error| format!("; failed to export them: {error}")));
+                message.extend(recopy::delay(inputs, status).map(|why| format!("; the new copy waits {why}")));
                 DesiredCondition::new(STANDBY_READY, Truth::False, &reason.to_string(), &message)
             }
         }
@@ -145,6 +139,16 @@ impl Gauge {
             };
             return Err(Reason::BothPrimary.because(advice));
         }
+        let cause = if peer.term.number < side.term.number {
+            Some("it has not seen this term")
+        } else {
+            peer.obstacle.as_deref()
+        };
+        if let Some(cause) = cause {
+            return Err(
+                Reason::Lagging.because(format!("the other side does not follow ({cause}); check its StandbyReady"))
+            );
+        }
         let (source, executed) = (inputs.source(), inputs.head_report().map(|it| it.executed.clone()));
         self.sent.take_if(|(_, gtids)| source.is_some_and(|it| it.gtids.contains(gtids)));
         self.sent = self.sent.take().or(executed.map(|gtids| (now, gtids)));
@@ -163,12 +167,15 @@ impl Gauge {
             Source::Import(_) => "set spec.import.acceptDataLoss".to_owned(),
             Source::Standby(..) => format!("set spec.standby.acceptDataLoss to {}", side.term.number),
         };
-        if let Some(Obstacle { reason, message }) = &report.obstacle {
-            let hint = side.wants_primary.then(|| format!("; to promote this side as it is, {accept}"));
-            return Err(reason.because(message.clone() + &hint.unwrap_or_default()));
+        let peer = inputs.source().and_then(|source| source.side.as_ref());
+        if let Some(obstacle) = &report.obstacle {
+            let hint = match peer.is_some_and(|peer| peer.phase == Phase::Primary) {
+                true => "the other side is the primary, so set role Standby here".to_owned(),
+                false => format!("to promote this side as it is, {accept}"),
+            };
+            return Err(explain(obstacle, report, status, side.wants_primary.then_some(hint)));
         }
         let extra = side.term.gtids.as_ref().filter(|_| side.holds_term()).map(|all| report.executed.subtract(all));
-        let peer = inputs.source().and_then(|source| source.side.as_ref());
         let is_idle = side.holds_term() || peer.is_some_and(|peer| peer.holds_term() && peer.phase == Phase::Standby);
         let route = report.route.map_or("", |route| match route {
             Route::Repository => " from its repository",
@@ -182,11 +189,13 @@ impl Gauge {
                 Reason::Comparing.because("the data is compared with the source once it has caught up")
             }
             () if spec.is_import() && side.wants_primary && !report.finished => Reason::SourceWritable
-                .because("the promotion waits until the source has read_only on, replicates from no other server, and commits \
-                 nothing more"),
-            () if side.phase == Phase::Promoting => Reason::ChangingSides.because("applying the source's last transactions"),
+                .because("the promotion waits until the source has read_only on, and commits nothing more; if the source is a \
+                 replica, stop its primary's writes, let it catch up, and run RESET REPLICA ALL or promote it"),
+            () if side.phase == Phase::Promoting => {
+                Reason::ChangingSides.because(inputs.finished(side).err().unwrap_or_else(|| "promoting".to_owned()))
+            }
             () if side.wants_primary => Reason::SourceWritable.because(format!(
-                "the other side is the primary; set role Standby there, or here if that is intended; if it is lost, {accept}"
+                "the other side is the primary; set role Standby there while it runs, or here if that is intended; if it is lost, {accept}"
             )),
             () if is_idle => Reason::BothStandby.because("neither side accepts writes; set role Primary on one of them"),
             () if report.current_us.is_none() => Reason::Lagging.because("the head is catching up with the source"),
@@ -196,6 +205,44 @@ impl Gauge {
             () => return Ok(("Following", format!("following the source{route}{warning}"))),
         })
     }
+}
+
+/// Returns the condition of a new cluster that cannot tell whether the other side is already the primary.
+pub(super) fn undecided(inputs: &Inputs<'_>, routes: &Routes) -> Option<DesiredCondition> {
+    inputs.cluster.source.as_ref()?;
+    let failure = routes.problem.as_ref().or_else(|| inputs.reports().find_map(|it| it.source_failure.as_ref()))?;
+    let message = format!("the cluster is created when it is known whether the other side has data: {failure}");
+    Some(DesiredCondition::new(STANDBY_READY, Truth::False, &Reason::SourceUnavailable.to_string(), &message))
+}
+
+/// Checks that the source of a finished import has committed nothing since, as long as it can be read.
+fn imported(inputs: &Inputs<'_>) -> Verdict {
+    let report = inputs.head_report().filter(|it| !it.executed.is_empty());
+    let missed = report.and_then(|it| Some(it.source.as_ref()?.gtids.subtract(&it.executed))).unwrap_or_default();
+    let first = missed.runs().next().map(|(origin, first, _)| format!("{origin}:{first}"));
+    match first {
+        None => Ok(("Imported", "the import has ended; remove spec.import".to_owned())),
+        Some(first) => Err(Reason::SourceWritable.because(format!(
+            "the source has transactions that this cluster will not get, from {first} on; check with mysqlbinlog whether \
+             an application or only the provider wrote them, and then remove spec.import"
+        ))),
+    }
+}
+
+/// Adds what the user should do first to the head's obstacle.
+fn explain(obstacle: &Obstacle, report: &Report, status: &StandbyStatus, hint: Option<String>) -> Obstacle {
+    let first = match (obstacle.reason, &report.source_failure, &status.export) {
+        (Reason::FellBehind, Some(failure), _) => {
+            Some(format!("first fix the other route, which may have them: {failure}"))
+        }
+        (Reason::Diverged, _, Some(_)) => {
+            Some("first fetch their export, which status.standby.export names".to_owned())
+        }
+        _ => None,
+    };
+    obstacle
+        .reason
+        .because(Vec::from_iter([Some(obstacle.message.clone()), first, hint].into_iter().flatten()).join("; "))
 }
 
 fn is_writable(inputs: &Inputs<'_>) -> bool {

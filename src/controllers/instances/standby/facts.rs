@@ -6,8 +6,8 @@ use super::{
 };
 use crate::{
     backup::standby::event_hash,
+    controllers::model::is_finished,
     core::{
-        failover::recovery::Phase as RecoveryPhase,
         instances::state::{Instance, Membership, State},
         model::{gtid::GtidSet, id::ServerAddr},
         standby::{
@@ -18,7 +18,6 @@ use crate::{
             topology,
         },
     },
-    telemetry::metrics::phase_name,
 };
 
 /// The observations of one reconciliation.
@@ -69,9 +68,13 @@ impl<'a> Inputs<'a> {
         self.state.instances.iter().any(Instance::had_data)
     }
 
+    fn executed(&self) -> GtidSet {
+        self.reports().fold(GtidSet::default(), |all, report| all.union(&report.executed))
+    }
+
     /// Checks whether a source has this cluster's data. A mistyped source must not make a primary stop.
     pub(super) fn is_related(&self, source: &Source) -> bool {
-        let own = self.reports().fold(GtidSet::default(), |all, report| all.union(&report.executed));
+        let own = self.executed();
         !self.has_data() || !own.is_empty() && is_related(&own, &source.gtids)
     }
 
@@ -79,7 +82,11 @@ impl<'a> Inputs<'a> {
     pub(super) fn next_side(&self) -> Option<Side> {
         let (spec, known) = (self.cluster.source.as_ref(), self.cluster.side());
         let on_volumes = self.reports().filter_map(|report| report.stored.as_ref()).max_by_key(|it| it.term.number);
-        let newer = on_volumes.filter(|it| known.as_ref().is_none_or(|known| it.term.number > known.term.number));
+        // An instance that was down during a promotion can return after the source was removed from the spec.
+        let status = &self.cluster.status;
+        let was_writable = status.first_start.is_some() || status.last_failover.is_some() || self.state.is_writable();
+        let newer =
+            on_volumes.filter(|it| known.as_ref().map_or(!was_writable, |known| it.term.number > known.term.number));
         let known = newer.cloned().or(known);
         // Without a source in the spec, a standby stays one.
         let Some(spec) = spec else { return known.filter(|side| side.phase != Phase::Primary) };
@@ -88,18 +95,20 @@ impl<'a> Inputs<'a> {
             wants_primary: spec.wants_primary(known.as_ref().map_or(Phase::Copying, |side| side.phase)),
             peer: source.filter(|source| self.is_related(source)).and_then(|source| source.side.as_ref()),
             has_data: self.has_data(),
+            executed: self.executed(),
             ..Facts::default()
         };
         let Some(side) = known else {
             let is_running = self.view.is_some();
             let is_clear = is_running || !facts.has_data && (!facts.wants_primary || spec.is_import());
             let first = Side::first(&self.cluster.uid, &facts, source.is_some() || spec.is_import(), is_running);
-            return (is_clear || self.reports().any(|report| report.checked))
-                .then(|| self.with_events(first.next(&facts)));
+            // An empty primary would never yield to the other side, because they have no transaction in common.
+            let is_checked = |it: &Report| it.checked && (facts.has_data || source.is_some() || it.source_is_absent);
+            return (is_clear || self.reports().any(is_checked)).then(|| self.with_events(first.next(&facts)));
         };
         facts.peer.take_if(|peer| peer.id == side.id);
         (facts.accepted_loss, facts.fenced, facts.finished) =
-            (spec.accepted_loss(&side), self.fenced().ok(), self.finished(&side));
+            (spec.accepted_loss(&side), self.fenced().ok(), self.finished(&side).ok());
         Some(self.with_events(side.next(&facts)))
     }
 
@@ -130,26 +139,19 @@ impl<'a> Inputs<'a> {
 
     /// Returns the final transactions of a demoted primary, or the reason why they are not known yet.
     pub(super) fn fenced(&self) -> Result<GtidSet, String> {
-        let ends = [RecoveryPhase::Succeeded, RecoveryPhase::Failed, RecoveryPhase::Refused].map(phase_name);
         let last = self.cluster.status.last_failover.as_ref();
-        let view = self.settled_view().filter(|_| last.is_none_or(|last| ends.contains(&last.phase.as_str())));
+        let view = self.settled_view().filter(|_| last.is_none_or(is_finished));
         let state = &view.ok_or("a recovery is running, or the servers have not been probed")?.state;
         topology::final_set(&state.snapshot, &state.policy)
     }
 
-    /// Returns the transactions of a head that can be made writable.
-    fn finished(&self, side: &Side) -> Option<GtidSet> {
-        let report =
-            self.head_report().filter(|it| it.finished && it.stored.as_ref().is_some_and(|it| it.term == side.term))?;
-        let view = self.settled_view()?;
-        let (head, _) = view.primary().filter(|(addr, _)| self.head().and_then(address) == Some(addr))?;
-        let others = view.state.snapshot.servers.iter().filter(|(addr, _)| *addr != head);
-        let totals = Vec::from_iter(others.filter_map(|(_, state)| Some(state.answering()?.total())));
-        // The head may fail at any moment. The source's last commits must be as safe then as this cluster's own.
-        let copies = totals.iter().filter(|total| total.contains(&report.executed)).count();
-        let acks = view.state.policy.semi_sync.map_or(0, |spec| spec.acks as usize).min(totals.len());
-        let in_line = totals.iter().all(|total| report.executed.contains(total)) && copies >= acks;
-        in_line.then(|| report.executed.clone())
+    /// Returns the transactions of a head that can be made writable, or what the promotion waits for.
+    pub(super) fn finished(&self, side: &Side) -> Result<GtidSet, String> {
+        let is_done = |it: &&Report| it.finished && it.stored.as_ref().is_some_and(|it| it.term == side.term);
+        let report = self.head_report().filter(is_done).ok_or("applying the source's last transactions")?;
+        let has_head = |view: &&EngineView| view.primary().map(|it| it.0) == self.head().and_then(address);
+        let state = &self.settled_view().filter(has_head).ok_or("waiting for a probe of the head")?.state;
+        topology::require_in_line(&state.snapshot, &state.policy, &report.executed).map(|()| report.executed.clone())
     }
 
     /// Returns the name of the instance that must be the head.

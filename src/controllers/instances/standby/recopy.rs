@@ -11,7 +11,7 @@ use crate::{
     core::{
         instances::protocol::{EXPORT, Export, ExportState},
         model::id::ServerAddr,
-        standby::report::Reason,
+        standby::{report::Reason, side},
     },
 };
 
@@ -46,7 +46,8 @@ impl Exporter {
 
     /// Starts the export or asks for its outcome. A failed one is repeated.
     pub(super) async fn advance(&mut self, executor: &Executor<'_>) {
-        let Some((_, address, export)) = self.wanted.as_ref().filter(|_| self.outcome != Some(Ok(()))) else { return };
+        let is_due = self.outcome != Some(Ok(())) && executor.shared.leads();
+        let Some((_, address, export)) = self.wanted.as_ref().filter(|_| is_due) else { return };
         match executor.managers.post(address, EXPORT, export).await {
             Ok(ExportState::Succeeded) => self.outcome = Some(Ok(())),
             Ok(ExportState::Failed(error)) => self.outcome = Some(Err(error)),
@@ -60,15 +61,24 @@ impl Exporter {
     }
 }
 
+fn request<'a>(inputs: &Inputs<'a>, status: &StandbyStatus) -> Option<&'a String> {
+    inputs.cluster.annotation(ANNOTATION_RECOPY).filter(|it| status.recopy.as_ref() != Some(it))
+}
+
+/// Returns the reason why a requested copy must not start: this side may be the last that has some commits.
+pub(super) fn delay(inputs: &Inputs<'_>, status: &StandbyStatus) -> Option<&'static str> {
+    request(inputs, status)?;
+    let Some(source) = inputs.source() else { return Some("until the source can be read") };
+    let is_primary = source.side.as_ref().is_none_or(|side| side.phase == side::Phase::Primary);
+    let has_all = inputs.head_report().is_some_and(|head| source.gtids.contains(&head.executed));
+    (!is_primary && !has_all).then_some("until the other side is the primary, or has all transactions of this side")
+}
+
 /// Starts a new copy if the annotation asks for one. The old volumes are retained, so a failed export does not block it.
 pub(super) fn begin(inputs: &Inputs<'_>, exporter: &Exporter, status: &mut StandbyStatus) {
-    let Some(request) = inputs.cluster.annotation(ANNOTATION_RECOPY).filter(|it| status.recopy.as_ref() != Some(it))
-    else {
-        return;
-    };
+    let Some(request) = request(inputs, status) else { return };
     if matches!(status.phase, Phase::Standby | Phase::Promoting) {
-        // A standby without a source is the last copy of the data.
-        if inputs.source().is_none() || exporter.wanted.is_some() && exporter.outcome.is_none() {
+        if delay(inputs, status).is_some() || exporter.wanted.is_some() && exporter.outcome.is_none() {
             return;
         }
         (status.phase, status.retired_through) = (Phase::Copying, Some(inputs.state.last_number));

@@ -22,7 +22,7 @@ use crate::{
     },
     core::{
         instances::protocol::{Account, AccountRole, CloneRequest, Password},
-        model::id::ServerAddr,
+        model::{gtid::GtidSet, id::ServerAddr},
         standby::side::{Phase, Side},
     },
     k8s::secrets::{SecretError, fetch},
@@ -99,7 +99,8 @@ impl Source {
 pub(in super::super) struct Routes {
     repository: Option<Archive>,
     server: Option<CloneRequest>,
-    /// The reason why a route of the spec is missing.
+    skip_gtids: GtidSet,
+    /// The reason why a part of the spec cannot be used.
     pub(super) problem: Option<String>,
 }
 
@@ -108,11 +109,9 @@ impl Routes {
     pub(super) fn order(&self, cluster: &Cluster) -> Order {
         let order = Order { repository: self.repository.clone(), server: self.server.clone(), ..Order::default() };
         let Some(Source::Import(spec)) = &cluster.source else { return order };
-        if cluster.side().is_some_and(|side| side.phase == Phase::Primary) {
-            return Order::default();
-        }
         let import = message::Import {
             skip_databases: spec.skip_databases.clone(),
+            skip_gtids: self.skip_gtids.clone(),
             workers: spec.workers.unwrap_or(WORKERS) as usize,
             compares: cluster.status.standby.as_ref().is_none_or(|status| status.compared.is_none()),
             accepts_loss: spec.accept_data_loss,
@@ -154,6 +153,12 @@ impl Cache {
             match noting(login(&secrets, spec).await, &mut routes.problem)?.map(|it| check(it, spec, source)) {
                 Some(Err(problem)) => routes.problem = Some(problem),
                 login => routes.server = login.and_then(Result::ok),
+            }
+        }
+        if let Some(Source::Import(Import { skip_gtids: Some(text), .. })) = &cluster.source {
+            match text.parse() {
+                Ok(gtids) => routes.skip_gtids = gtids,
+                Err(error) => routes.problem = Some(format!("spec.import.skipGtids is invalid: {error}")),
             }
         }
         (self.routes, self.read) = (routes, Some((Instant::now(), generation)));

@@ -4,13 +4,24 @@ use super::super::spec::Cluster;
 use crate::{
     api::{
         MysqlClusterStatus,
-        mysql_cluster::standby::{self as wire, ANNOTATION_RECOPY, StandbyStatus},
+        mysql_cluster::standby::{self as wire, ANNOTATION_RECOPY, STANDBY_READY, StandbyStatus},
     },
     core::standby::{
+        report::Reason,
         side::{Phase, Side, Term},
         topology::Mode,
     },
 };
+
+/// The reasons with which a standby does not follow at all.
+const BLOCKING: [Reason; 6] = [
+    Reason::SourceUnavailable,
+    Reason::WrongSource,
+    Reason::SourceTooNew,
+    Reason::FellBehind,
+    Reason::Diverged,
+    Reason::ApplyFailed,
+];
 
 /// Checks whether no recovery may make a server writable.
 pub(crate) fn is_read_only(status: &StandbyStatus) -> bool {
@@ -47,7 +58,10 @@ pub(super) fn side(status: &StandbyStatus, cluster: &Cluster) -> Side {
     };
     // A set that cannot be parsed becomes the empty one, which no server has.
     let gtids = status.final_gtids.as_ref().map(|text| text.parse().unwrap_or_default());
+    let ready = cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY && it.status == "False");
+    let blocks = |reason: &String| phase == Phase::Standby && BLOCKING.iter().any(|it| it.to_string() == *reason);
     Side {
+        obstacle: ready.map(|it| it.reason.clone()).filter(blocks),
         id: status.id.clone(),
         phase,
         term: Term { number: status.term, holder: status.holder.clone(), gtids },

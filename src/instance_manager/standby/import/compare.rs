@@ -48,7 +48,10 @@ pub(in super::super) async fn run(manager: &Manager) -> Infallible {
         manager
             .warn(TOPIC, result.as_ref().err().map(|why| format!("the comparison with the source is repeated: {why}")));
         match result {
-            Ok(found) => report(manager, |it| it.compared = Some(describe(&found))),
+            Ok(found) => {
+                found.warning().into_iter().for_each(|warning| manager.notice("ImportWarning", warning));
+                report(manager, |it| it.compared = Some(describe(&found)));
+            }
             Err(_) => sleep(RETRY).await,
         }
     }
@@ -56,8 +59,11 @@ pub(in super::super) async fn run(manager: &Manager) -> Infallible {
 
 fn describe(found: &Differences) -> Result<String, String> {
     let Differences { compared_tables, compared_rows, .. } = found;
+    let but = found.warning().map(|warning| format!(", but {warning}")).unwrap_or_default();
     match found.is_empty() {
-        true => Ok(format!("{compared_tables} tables with {compared_rows} rows were equal at {:.0}", Timestamp::now())),
+        true => {
+            Ok(format!("{compared_tables} tables with {compared_rows} rows were equal at {:.0}{but}", Timestamp::now()))
+        }
         false => Err(format!("{found}; start again with `kubectl baton recopy`")),
     }
 }

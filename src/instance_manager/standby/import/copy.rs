@@ -103,7 +103,7 @@ async fn fill(
         Ok(copied) => {
             tracing::info!(tables = copied.tables, rows = copied.rows, gtids = %copied.gtids, "copied the source");
             if !copied.notes.is_empty() {
-                manager.notice("ImportWarning", copied.notes.join(" "));
+                manager.notice("ImportWarning", copied.notes.join(". "));
             }
             server.shut_down().await.map_err(|error| error.message)
         }

@@ -42,7 +42,7 @@ impl Reader {
     /// Returns the source's `gtid_purged` and `gtid_executed`.
     pub(in super::super) async fn read(&mut self, session: &mut Session) -> Result<[GtidSet; 2], String> {
         self.remains.is_final = false;
-        // A replica is checked first: what it applied before it stopped is then in the position.
+        // The channels are checked first: what they applied before their removal is then in the position.
         let replicates = rows(session, SOURCE_REPLICATES).await?.concat() == ["1"];
         let state = baton_import::state(session).await.map_err(|error| error.message)?;
         let is_stopped = (state.read_only || state.super_read_only) && !state.committing && !replicates;

@@ -37,6 +37,7 @@ fn step(own: &Site, other: &Site, sees: bool, settled: bool) -> Site {
         accepted_loss: own.accepted_loss,
         peer: Some(&other.published).filter(|_| sees),
         has_data: true,
+        executed: transactions(1, own.has),
         fenced: set.clone(),
         finished: set,
     };
@@ -148,4 +149,21 @@ fn new_cluster_does_not_start_empty_beside_an_existing_source() {
     let [a, _] = pair();
     let recreated = Facts { has_data: true, peer: Some(&a.side), ..facts };
     assert_eq!(Side::first("b", &recreated, true, false).phase, Phase::Standby);
+}
+
+#[test]
+fn second_primary_becomes_a_standby_without_fencing_the_first() {
+    let [a, b] = settle([Site { has: 9, ..site("a", true) }, Site { wants_primary: false, ..site("b", true) }], true);
+    assert_eq!([a.side.phase, b.side.phase], [Phase::Primary, Phase::Standby]);
+    assert_eq!((a.side.term.number, b.side.term), (1, a.side.term));
+}
+
+#[test]
+fn primary_that_has_forgotten_its_term_stays_one_only_if_it_has_the_transactions_of_that_term() {
+    let [a, b] = pair();
+    let [a, _] = settle([Site { wants_primary: false, has: 5, ..a }, Site { wants_primary: true, has: 5, ..b }], true);
+    for (has, phase) in [(9, Phase::Primary), (4, Phase::Promoting)] {
+        let b = step(&Site { has, ..site("b", true) }, &a, true, true);
+        assert_eq!((b.side.phase, b.side.term.number), (phase, 2));
+    }
 }

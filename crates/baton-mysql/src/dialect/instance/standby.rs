@@ -21,19 +21,26 @@ pub const SOURCE: &str = "SELECT @@global.gtid_purged, CONCAT_WS(',', @@global.g
     (SELECT NULLIF(RECEIVED_TRANSACTION_SET, '') FROM performance_schema.replication_connection_status \
     WHERE CHANNEL_NAME = ''))";
 
-/// Selects whether a source applies transactions from another server, which `read_only` does not stop.
+/// Selects a source's `server_uuid`, and whether it is a replica that does not receive or does not apply.
+pub const SOURCE_STALLED: &str = "SELECT @@global.server_uuid, COUNT(*) > 0 FROM \
+    performance_schema.replication_connection_status c JOIN performance_schema.replication_applier_status a \
+    USING (CHANNEL_NAME) WHERE CHANNEL_NAME = '' AND (c.SERVICE_STATE <> 'ON' OR a.SERVICE_STATE <> 'ON')";
+
+/// Selects whether a source is a replica. Its `read_only` then does not show that its primary has stopped, even while
+/// its replication is stopped.
 pub const SOURCE_REPLICATES: &str =
-    "SELECT COUNT(*) > 0 FROM performance_schema.replication_applier_status WHERE SERVICE_STATE = 'ON'";
+    "SELECT COUNT(*) > 0 FROM performance_schema.replication_connection_configuration WHERE HOST <> ''";
 
 /// Selects whether the server is free to follow the source, that is read-only and no replica within its cluster, and
 /// its `gtid_executed`.
 pub const LOCAL: &str = "SELECT @@global.read_only AND NOT EXISTS (SELECT 1 FROM \
     performance_schema.replication_connection_configuration WHERE CHANNEL_NAME = ''), @@global.gtid_executed";
 
-/// Selects the states of the channel's receiver and applier, the receiver's error, and the received transactions.
-/// Returns no row if the channel does not exist.
+/// Selects the states of the channel's receiver and applier, the receiver's error, the received transactions, the
+/// transaction that is arriving, and the source's UUID. Returns no row if the channel does not exist.
 pub const STATE: &str = "SELECT c.SERVICE_STATE, a.SERVICE_STATE, c.LAST_ERROR_NUMBER, c.LAST_ERROR_MESSAGE, \
-    c.RECEIVED_TRANSACTION_SET FROM performance_schema.replication_connection_status c \
+    c.RECEIVED_TRANSACTION_SET, c.QUEUEING_TRANSACTION, c.SOURCE_UUID \
+    FROM performance_schema.replication_connection_status c \
     JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) WHERE CHANNEL_NAME = 'baton_standby'";
 
 /// Selects the IDs of the channel's applier workers.
