@@ -1,7 +1,7 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-web demo-down build test-fast test test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-import bench-nodes bench-http clean-cluster
+.PHONY: help demo demo-web demo-down build test-fast test test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-import bench-standby bench-nodes bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -79,6 +79,9 @@ bench-backups: ## Measure restores, replays and a long history beside the standa
 
 bench-import: ## Measure the copy of a live import beside mysqldump (BATON_MB sets the size, 2000 by default; root)
 	dev/test.sh benchmark_import
+
+bench-standby: ## Measure the lag, changes of sides and the end of an import as writers see them (10 minutes after the build; root)
+	dev/test.sh benchmark_standby
 
 bench-nodes: ## Measure the loss and the drain of nodes as writers see them (10 minutes after the build; root)
 	dev/test.sh benchmark_nodes

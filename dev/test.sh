@@ -15,7 +15,7 @@ cd "$(dirname "$0")/.."
 gate=(build sources oldest offline servers e2e smoke)
 all=("${gate[@]}" instances nodes standby matrix newest packages release static install upgrade upgrade_instances)
 # The benchmarks run only when they are named.
-known=("${all[@]}" benchmark benchmark_backups benchmark_import benchmark_nodes)
+known=("${all[@]}" benchmark benchmark_backups benchmark_import benchmark_nodes benchmark_standby)
 
 case "$*" in
   '') stages=("${gate[@]}") ;;

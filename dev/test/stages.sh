@@ -149,19 +149,25 @@ stage_nodes() {
 # two_sites VALUES [PROGRAM]: starts two nodes that cannot reach each other, each with its own API server and operator.
 two_sites() {
   local site
+  dev/s3/build.sh >/dev/null
+  dev/mysql/fetch.sh 8.0 >/dev/null
   for site in west east; do
     node_with "$site" 1.34 "${@:2}"
     trap 'for site in west east; do BATON_INSTANCE=test-$site dev/kubernetes/down.sh; done' EXIT
-    operator_for_instances "$1" mysql-8.4
+    operator_for_instances "$1" mysql-8.0 mysql-8.4
   done
   export BATON_OTHER_INSTANCE=test-west
 }
 
 stage_standby() {
-  dev/s3/build.sh >/dev/null
-  dev/mysql/fetch.sh 8.0 >/dev/null
-  two_sites "$busy_node,replicaCount=1"
+  two_sites "$busy_node,replicaCount=1,proxy.enabled=true"
   nextest "$standby" --no-capture
+}
+
+stage_benchmark_standby() {
+  [ -n "${BATON_BINARY:-}" ] || cargo build --release --bin baton
+  two_sites replicaCount=1 "${BATON_BINARY:-$PWD/target/release/baton}"
+  nextest "$standby & test(/::benchmark::/)" --run-ignored all --no-capture
 }
 
 stage_benchmark_nodes() {

@@ -118,32 +118,20 @@ impl StandbyController {
         status: &mut MysqlClusterStatus,
     ) {
         let (inputs, now) = (Inputs { cluster: inputs.0, state: inputs.1, view: inputs.2 }, Timestamp::now());
-        let generation = inputs.cluster.object.metadata.generation;
-        match &mut standby {
+        let wanted = match &mut standby {
             Some(standby) => {
-                let wanted = self.gauge.describe(
-                    &inputs,
-                    (&self.routes.routes, self.exporter.failure()),
-                    status.rollout.as_ref(),
-                    standby,
-                    now,
-                );
-                let rendered = conditions::render(&status.conditions, &[wanted], generation, now).swap_remove(0);
-                match status.conditions.iter_mut().find(|it| it.type_ == STANDBY_READY) {
-                    Some(condition) => *condition = rendered,
-                    None => status.conditions.insert(0, rendered),
-                }
                 status.epoch = status.epoch.max(standby.promoted_in_epoch.filter(|epoch| *epoch > 0));
                 // The next promotion chooses semi-sync replicas for its own head.
                 status.semi_sync.take_if(|_| stored::is_read_only(standby));
+                let problems = (&self.routes.routes, self.exporter.failure());
+                Some(self.gauge.describe(&inputs, problems, status.rollout.as_ref(), standby, now))
             }
-            None => {
-                let wanted = Vec::from_iter(condition::undecided(&inputs, &self.routes.routes));
-                let rendered = conditions::render(&status.conditions, &wanted, generation, now);
-                status.conditions.retain(|condition| condition.type_ != STANDBY_READY);
-                status.conditions.splice(..0, rendered);
-            }
-        }
+            None => condition::undecided(&inputs, &self.routes.routes),
+        };
+        let generation = inputs.cluster.object.metadata.generation;
+        let rendered = wanted.map(|it| conditions::render(&status.conditions, &[it], generation, now).swap_remove(0));
+        let index = status.conditions.iter().position(|it| it.type_ == STANDBY_READY);
+        status.conditions.splice(index.map_or(0..0, |index| index..index + 1), rendered);
         status.standby = standby;
     }
 

@@ -10,7 +10,7 @@ use baton::{
         writers::{Config, Writers},
     },
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::pair::{self, READY, assert_read_only, head, standby};
 use crate::{
@@ -36,65 +36,111 @@ const SOURCE: &str = "CREATE USER admin IDENTIFIED BY 'rds-password'; \
     CREATE DEFINER = app EVENT app.nightly ON SCHEDULE EVERY 1 DAY DO DO 0; \
     SET GLOBAL binlog_format = MIXED";
 
+/// The GTID of a transaction that the cluster cannot apply.
+const FAILING: &str = "11111111-1111-1111-1111-111111111111:1";
+
+/// The server to import, and the cluster's link to it.
+pub(super) struct Source {
+    topology: Topology,
+    link: Link,
+}
+
+impl Source {
+    /// Starts a server that has two obstacles.
+    pub(super) fn start() -> Self {
+        EAST.enter();
+        let topology = RUNTIME.block_on(Topology::start(&Options::new(Series::Mysql80, 0))).unwrap();
+        let source = Self { topology, link: Link::new(&EAST, &EAST) };
+        source.sql(SOURCE);
+        source.connect();
+        source
+    }
+
+    fn address(&self) -> ServerAddr {
+        self.topology.servers[0].addr().clone()
+    }
+
+    fn connect(&self) {
+        self.link.lead_to(&self.address().to_string());
+    }
+
+    fn sql(&self, text: &str) {
+        RUNTIME.block_on(self.topology.servers[0].query(text)).unwrap();
+    }
+
+    pub(super) fn remove_obstacles(&self) {
+        self.sql("SET GLOBAL binlog_format = ROW; ALTER TABLE app.legacy ENGINE = InnoDB");
+    }
+
+    /// Returns `spec.import`, and creates its Secret.
+    pub(super) fn section(&self, cluster: &Cluster) -> Value {
+        let data = json!({ "username": "admin", "password": "rds-password" });
+        cluster
+            .apply(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "rds" }, "stringData": data }));
+        let (host, port) = (NODE.to_string(), self.link.port);
+        json!({ "host": host, "port": port, "secretName": "rds", "allowPlaintext": true, "skipDatabases": ["logs"] })
+    }
+
+    /// Makes the source read-only under writers, and waits for the promotion that was requested. Asserts that no row is
+    /// lost, and returns the pause in milliseconds.
+    pub(super) fn cut_over(&self, cluster: &Cluster) -> f64 {
+        let (config, writers) = write(vec![self.address(), cluster.service()]);
+        cluster.wait_for_reason(READY, "SourceWritable");
+        stays(|| assert_read_only(cluster));
+        self.sql("SET GLOBAL read_only = ON");
+        pair::wait_for_primary(cluster);
+        assert!(RUNTIME.block_on(writers.acknowledged(10, Duration::from_secs(60))));
+        let load = (config, RUNTIME.block_on(writers.stop()));
+        let gaps = load.1.gaps();
+        assert_eq!((gaps.len(), pair::lost(&cluster.service(), &load)), (1, 0), "{gaps:?}");
+        gaps[0].gap_ms
+    }
+}
+
+fn write(addresses: Vec<ServerAddr>) -> (Config, Writers) {
+    let config = Config { password: "app-password".to_owned(), writers: 2, rate: 20, ..Config::new(addresses) };
+    (config.clone(), RUNTIME.block_on(Writers::start(config)).unwrap())
+}
+
 #[test]
 fn live_server_is_checked_copied_followed_compared_and_replaced() {
-    let cluster = Cluster::namespace("import");
-    let source = RUNTIME.block_on(Topology::start(&Options::new(Series::Mysql80, 0))).unwrap();
-    let (server, link) = (&source.servers[0], Link::new(&EAST, &EAST));
-    let sql = |text: &str| drop(RUNTIME.block_on(server.query(text)).unwrap());
-    sql(SOURCE);
-    link.lead_to(&server.addr().to_string());
+    let (cluster, source) = (Cluster::namespace("import"), Source::start());
 
     cluster.case("every obstacle is named");
-    let data = json!({ "username": "admin", "password": "rds-password" });
-    cluster.apply(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "rds" }, "stringData": data }));
     let mut spec = small_spec(&json!({}));
-    spec["import"] = json!({
-        "host": NODE.to_string(), "port": link.port, "secretName": "rds", "allowPlaintext": true, "skipDatabases": ["logs"],
-    });
+    spec["import"] = source.section(&cluster);
     cluster.create(&spec);
     let message = cluster.wait_for_reason(READY, "CopyFailed");
     assert!(message.contains("binlog_format") && message.contains("legacy"), "{message}");
 
     cluster.case("copy, follow and compare under writers");
-    sql("SET GLOBAL binlog_format = ROW; ALTER TABLE app.legacy ENGINE = InnoDB");
-    let write = |addresses: Vec<ServerAddr>| {
-        let config = Config { password: "app-password".to_owned(), writers: 2, rate: 20, ..Config::new(addresses) };
-        (config.clone(), RUNTIME.block_on(Writers::start(config)).unwrap())
-    };
-    let (config, writers) = write(vec![server.addr().clone()]);
+    source.remove_obstacles();
+    let (config, writers) = write(vec![source.address()]);
     cluster.wait_for_reason(READY, "Following");
     assert!(text(&standby(&cluster)["compared"]).contains("were equal"));
     cluster.settle();
 
-    cluster.case("the provider's tables and a left-out database change, the head crashes, and the link is down");
-    sql(
+    cluster.case("the provider's tables and a left-out database change, the link is down, and the head crashes");
+    source.sql(
         "UPDATE mysql.rds_heartbeat2 SET value = 1; INSERT INTO logs.visits VALUES (NOW()); ALTER TABLE app.legacy ADD b INT",
     );
-    cluster.signal("KILL", &head(&cluster), "baton");
-    link.cut();
+    source.link.cut();
     cluster.wait_for_reason(READY, "SourceUnavailable");
-    link.lead_to(&server.addr().to_string());
+    cluster.signal("KILL", &head(&cluster), "baton");
+    source.connect();
     cluster.wait_for_reason(READY, "Following");
     cluster.settle();
-    let first = (config, RUNTIME.block_on(writers.stop()));
+    let load = (config, RUNTIME.block_on(writers.stop()));
 
-    cluster.case("the promotion waits for the source");
-    let (config, writers) = write(vec![server.addr().clone(), cluster.service()]);
-    plugin(&cluster, &["promote", "shop", "--no-wait"]).unwrap();
-    cluster.wait_for_reason(READY, "SourceWritable");
-    stays(|| assert_read_only(&cluster));
-    sql("SET GLOBAL read_only = ON");
-    pair::wait_for_primary(&cluster);
-    assert!(RUNTIME.block_on(writers.acknowledged(10, Duration::from_secs(60))));
-    let second = (config, RUNTIME.block_on(writers.stop()));
-    let gaps = second.1.gaps();
-    assert_eq!(gaps.len(), 1, "{gaps:?}");
-    println!("   figure: {:.0} ms of pause at the end of the import", gaps[0].gap_ms);
-    [first, second].iter().for_each(|load| assert_eq!(pair::lost(&cluster.service(), load), 0));
-    let objects =
-        "SELECT STATUS FROM information_schema.EVENTS; SELECT COUNT(*) FROM app.keyless; SHOW DATABASES LIKE 'logs'";
-    assert_eq!(cluster.sql(&cluster.primary(), objects), "ENABLED\n2");
+    cluster.case("a database that was not copied is removed from skipDatabases");
+    cluster.patch(&json!({ "import": { "skipDatabases": null } }));
+    assert!(cluster.wait_for_reason(READY, "DataDiffers").contains("logs.visits exists only on the source"));
+    cluster.create(&spec);
+    cluster.wait_for_reason(READY, "Following");
+
+    skips_statements(&cluster, &source);
+    promotes(&cluster, &source);
+    assert_eq!(pair::lost(&cluster.service(), &load), 0);
 
     cluster.case("the import is removed from the spec, and the cluster fails over as any other");
     cluster.settle();
@@ -107,4 +153,49 @@ fn live_server_is_checked_copied_followed_compared_and_replaced() {
     cluster.settle();
     assert_eq!(cluster.pods(), pods);
     cluster.assert_no_row_is_lost();
+}
+
+fn skips_statements(cluster: &Cluster, source: &Source) {
+    cluster.case("statements on the left-out database are skipped, and another one on request");
+    source.sql(&format!(
+        "USE logs; CREATE PROCEDURE p() DO 1; DROP PROCEDURE logs.p; CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DO 0; \
+         DROP EVENT e; GRANT SELECT ON logs.visits TO app; \
+         SET sql_log_bin = 0; CREATE USER unknown; SET sql_log_bin = 1; SET gtid_next = '{FAILING}'; DROP USER unknown; \
+         SET gtid_next = AUTOMATIC"
+    ));
+    let message = cluster.wait_for_reason(READY, "ApplyFailed");
+    assert!(message.contains(FAILING) && message.contains("skipGtids"), "{message}");
+    cluster.patch(&json!({ "import": { "skipGtids": FAILING } }));
+    cluster.wait_for_reason(READY, "Following");
+}
+
+fn promotes(cluster: &Cluster, source: &Source) {
+    cluster.case("the source stops and resumes its writes while the operator is down");
+    let compared = standby(cluster)["compared"].take();
+    plugin(cluster, &["promote", "shop", "--no-wait"]).unwrap();
+    cluster.wait_for_reason(READY, "SourceWritable");
+    assert_ne!(standby(cluster)["compared"], compared, "with skipDatabases, the data is compared again");
+    let head = head(cluster);
+    pair::scale_operator(cluster, 0);
+    source.sql("SET GLOBAL read_only = ON");
+    let channels = "SELECT COUNT(*) FROM performance_schema.replication_connection_status";
+    cluster.wait_equal("the head's channels", &"0".to_owned(), || cluster.sql(&head, channels));
+    source.sql("SET GLOBAL read_only = OFF; INSERT INTO app.keyless VALUES ('late')");
+    pair::scale_operator(cluster, 1);
+    cluster.wait_everywhere("SELECT COUNT(*) FROM app.keyless", "3");
+
+    cluster.case("the source is a read-only replica whose replication has stopped");
+    source.sql("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'; SET GLOBAL super_read_only = ON");
+    stays(|| assert_read_only(cluster));
+    source.sql("SET GLOBAL read_only = OFF; RESET REPLICA ALL");
+
+    cluster.case("the promotion waits for the source");
+    source.cut_over(cluster);
+    let objects = "SELECT STATUS FROM information_schema.EVENTS; SHOW DATABASES LIKE 'logs'";
+    assert_eq!(cluster.sql(&cluster.primary(), objects), "ENABLED");
+
+    cluster.case("a later write on the source is reported");
+    cluster.wait_for_reason(READY, "Imported");
+    source.sql("INSERT INTO app.keyless VALUES ('too late')");
+    assert!(cluster.wait_for_reason(READY, "SourceWritable").contains("will not get"));
 }

@@ -1,23 +1,22 @@
 //! Two sides with the same namespace and name, and writers that use whichever side is writable.
 
-use std::{
-    cell::RefCell,
-    time::{Duration, Instant},
-};
+use std::{cell::RefCell, time::Duration};
 
 use baton::{
     core::model::{gtid::GtidSet, id::ServerAddr},
     testing::{
         history::History,
+        servers::{Account, options},
         writers::{Config, Writers, check},
     },
 };
+use mysql_async::{Conn, prelude::Queryable};
 use serde_json::{Value, json};
 
 use crate::{
     backups::plugin,
     fixture::{
-        Cluster,
+        Cluster, OPERATOR_NAMESPACE,
         commands::RUNTIME,
         condition, ensure, holds,
         sites::{EAST, Link, Located, NODE, WEST},
@@ -84,17 +83,20 @@ impl Pair {
     }
 
     /// Changes the sides under writers. Asserts that the sides never confirmed writes at the same time, and that no row
-    /// is lost. Prints the pause.
-    pub fn change_sides(&self, from: &Located, to: &Located, request: impl FnOnce()) {
+    /// is lost. Returns the pause in milliseconds.
+    pub fn change_sides(&self, from: &Located, to: &Located, request: impl FnOnce()) -> f64 {
         self.write_to(&[from, to]);
         request();
         wait_for_primary(to);
+        let epochs = [from, to].map(|side| side.status()["epoch"].as_i64());
+        assert!(epochs[0] < epochs[1], "the new primary must use a new epoch: {epochs:?}");
+        assert!(to.list("mysqlfailovers").iter().all(|it| it["status"]["phase"] != "Failed"));
         self.writes();
         self.stop_writers();
         let gaps = self.finished.borrow().last().unwrap().1.gaps();
         assert_eq!(gaps.len(), 1, "exactly one other server must have confirmed writes: {gaps:?}");
-        println!("   figure: {:.0} ms from the last write on one side to the first on the other", gaps[0].gap_ms);
         self.assert_in_step(to, from);
+        gaps[0].gap_ms
     }
 
     /// Stops the writers. Asserts that every instance of both sides has every confirmed row, and that the standby has
@@ -149,12 +151,9 @@ pub fn assert_read_only(side: &Cluster) {
     assert_eq!(condition(&side.object(), "Writable")["reason"], "Standby");
 }
 
-/// Promotes a side without its source, and prints the time that this took.
+/// Promotes a side without its source.
 pub fn force(side: &Cluster) {
-    assert!(plugin(side, &["promote", "shop", "--accept-data-loss"]).unwrap_err().contains("--yes"));
-    let began = Instant::now();
     println!("{}", plugin(side, &["promote", "shop", "--accept-data-loss", "--yes"]).unwrap());
-    println!("   figure: {} ms for the promotion after a disaster", began.elapsed().as_millis());
 }
 
 /// Replaces the instances of a standby, and checks that their claims are kept.
@@ -168,13 +167,35 @@ pub fn recopy(side: &Cluster) {
     old.iter().for_each(|claim| side.assert_retained(claim, "the standby has copied its source again"));
 }
 
-/// Prints the longest of some times from a commit on the primary to its arrival on the standby's head.
-pub fn measure_lag(primary: &Located, standby: &Located) {
-    let (source, head) = (primary.primary(), head(standby));
-    let lag = |_| {
-        let (gtids, began) = (executed(primary, &source), Instant::now());
-        assert_eq!(standby.sql(&head, &format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{gtids}', 120)")), "0");
-        began.elapsed()
-    };
-    println!("   figure: {} ms of lag at most, with the start of a client", (0..5).map(lag).max().unwrap().as_millis());
+/// Waits until the standby's head has all that the primary has now.
+pub fn wait_for_arrival(primary: &Located, standby: &Located) {
+    let gtids = executed(primary, &primary.primary());
+    assert_eq!(standby.sql(&head(standby), &format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{gtids}', 120)")), "0");
+}
+
+/// A session of the writers' account on an instance.
+pub struct Session<'a>(&'a Located, Conn);
+
+impl<'a> Session<'a> {
+    pub fn open(side: &'a Located, instance: &str) -> Self {
+        let login =
+            options(&side.address(instance).parse().unwrap(), Account::App).pass(Some(side.light_load().password));
+        Self(side, RUNTIME.block_on(Box::pin(Conn::new(login))).unwrap())
+    }
+
+    /// Returns the first value of a statement's result.
+    pub fn run(&mut self, statement: &str) -> String {
+        self.0.site.enter();
+        RUNTIME.block_on(self.1.query_first(statement)).unwrap().unwrap_or_default()
+    }
+}
+
+pub fn scale_operator(side: &Cluster, replicas: u32) {
+    let operator = |words: &[&str]| side.kubectl(&[&["--namespace", OPERATOR_NAMESPACE], words].concat());
+    operator(&["scale", "deployment/baton", &format!("--replicas={replicas}")]);
+    operator(&["rollout", "status", "deployment/baton"]);
+    until("the operator's pods", || {
+        let pods = operator(&["get", "pods", "--output=name"]);
+        ensure(pods.lines().count() == replicas as usize, pods)
+    });
 }

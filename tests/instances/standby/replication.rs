@@ -1,5 +1,6 @@
 //! Two sides that replicate from each other, at first without a bucket.
 
+use baton::mysql::dialect::instance::server::ROLE;
 use serde_json::{Value, json};
 
 use super::{
@@ -16,13 +17,17 @@ use crate::{
 };
 
 /// Each side's link to the replica Service of the other.
-struct Links {
-    to_west: Link,
-    to_east: Link,
+pub(super) struct Links {
+    pub(super) to_west: Link,
+    pub(super) to_east: Link,
 }
 
 impl Links {
-    fn connect(&self, pair: &Pair) {
+    pub(super) fn new() -> Self {
+        Self { to_west: Link::new(&EAST, &WEST), to_east: Link::new(&WEST, &EAST) }
+    }
+
+    pub(super) fn connect(&self, pair: &Pair) {
         for (link, side) in [(&self.to_west, &pair.west), (&self.to_east, &pair.east)] {
             if let Ok(service) = side.get("services", "shop-replicas") {
                 link.lead_to(&format!("{}:3306", text(&service["spec"]["clusterIP"])));
@@ -32,7 +37,7 @@ impl Links {
 }
 
 /// Returns `spec.standby`, and creates its Secret. `ca` has signed the other side's certificate.
-fn section(side: &Located, role: &str, link: &Link, ca: Option<&str>) -> Value {
+pub(super) fn section(side: &Located, role: &str, link: &Link, ca: Option<&str>) -> Value {
     let mut data = json!({ "username": "standby", "password": "Both-sides-1" });
     let mut server = json!({ "host": NODE.to_string(), "port": link.port, "secretName": "link" });
     if let Some(ca) = ca {
@@ -44,7 +49,7 @@ fn section(side: &Located, role: &str, link: &Link, ca: Option<&str>) -> Value {
 
 #[test]
 fn standby_replicates_and_the_repository_closes_a_gap() {
-    let links = Links { to_west: Link::new(&EAST, &WEST), to_east: Link::new(&WEST, &EAST) };
+    let links = Links::new();
     let pair = Pair::new("link");
     let (east, west) = (&pair.east, &pair.west);
     create(&pair, &links);
@@ -54,6 +59,20 @@ fn standby_replicates_and_the_repository_closes_a_gap() {
     east.crash_primary();
     pair.writes();
     pair.assert_in_step(east, west);
+
+    pair.case("each replica of the primary side in turn stops replicating");
+    pair.write_to(&[east]);
+    for replica in east.replicas() {
+        let window = json!({ "servers": [east.address(&replica)], "reason": "test", "until": "2999-01-01T00:00:00Z" });
+        east.patch(&json!({ "maintenance": [window] }));
+        east.wait("the maintenance", |it| it["status"]["observedGeneration"] == it["metadata"]["generation"]);
+        east.sql(&replica, "STOP REPLICA");
+        pair.writes();
+        pair::wait_for_arrival(east, west);
+        east.patch(&json!({ "maintenance": null }));
+        east.sql(&replica, "START REPLICA");
+        east.settle();
+    }
 
     pair.case("change the sides, and back");
     set_role(west, "Primary");
@@ -82,10 +101,12 @@ fn create(pair: &Pair, links: &Links) {
     west.settle();
     links.connect(pair);
     assert_eq!(standby(west)["route"], "Replication");
-    pair::measure_lag(east, west);
     east.wait_for_reason(READY, "Primary");
     pair.assert_in_step(east, west);
     assert_eq!(items(&east.status()["servers"]).len(), 3, "the standby is no server of the primary side");
+    for replica in east.replicas() {
+        assert!(east.sql(&replica, ROLE).ends_with('0'), "a shutdown must not wait for the standby to take over");
+    }
 }
 
 fn survives_crashes_during_a_change(pair: &Pair, links: &Links) {
@@ -100,7 +121,7 @@ fn survives_crashes_during_a_change(pair: &Pair, links: &Links) {
     east.wait("the fence", |it| it["status"]["standby"]["phase"] == "Demoting" && !holds(it, "Writable"));
     east.signal("KILL", &east.primary(), "mysqld");
     west.signal("KILL", &head(west), "mysqld");
-    assert!(west.wait_for_reason(READY, "SourceUnavailable").contains("acceptDataLoss"));
+    west.wait("the advice", |it| text(&condition(it, READY)["message"]).contains("acceptDataLoss"));
     links.connect(pair);
     pair::wait_for_primary(west);
     pair.writes();
@@ -115,7 +136,7 @@ fn purge_unsent(pair: &Pair, links: &Links, wait_for_archive: bool) {
     pair.write_to(&[west]);
     pair.stop_writers();
     if wait_for_archive {
-        pair::measure_lag(west, east);
+        pair::wait_for_arrival(west, east);
     }
     let all = pair::executed(west, &west.primary());
     for instance in west.instances() {

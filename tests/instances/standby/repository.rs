@@ -1,14 +1,15 @@
 //! Two sides that share only a bucket.
 
+use std::path::PathBuf;
+
 use baton::testing::storage::{KEY, Storage};
 use serde_json::{Value, json};
 
-use super::pair::{self, Pair, READY, assert_read_only, executed, head, set_role, standby};
+use super::pair::{self, Pair, READY, assert_read_only, executed, head, scale_operator, set_role, standby};
 use crate::{
     backups::{is_protected, plugin, repository},
     fixture::{
-        Cluster, OPERATOR_NAMESPACE,
-        commands::{RUNTIME, run},
+        commands::RUNTIME,
         condition, ensure,
         sites::{EAST, Link, Located, NODE, WEST},
         small_spec, stays, text, until,
@@ -45,6 +46,18 @@ impl Bucket {
         (spec["s3"]["prefix"], spec["s3"]["endpoint"]) =
             (json!(prefix), json!(format!("https://{NODE}:{}", link.port)));
         spec
+    }
+
+    /// Adds the repositories of both sides to a spec.
+    pub(super) fn side(&self, side: &Located, mut spec: Value, (own, other): (&str, &str), role: &str) -> Value {
+        spec["backup"] = self.prefix(side, own);
+        spec["standby"] = json!({ "role": role, "repository": self.prefix(side, other) });
+        spec
+    }
+
+    /// Returns the directory that holds the objects of a prefix.
+    pub(super) fn folder(&self, prefix: &str) -> PathBuf {
+        self.storage.bucket("backups").unwrap().join(prefix)
     }
 }
 
@@ -94,12 +107,7 @@ fn sides_change_twice_and_one_is_lost_and_comes_back() {
 fn create(pair: &Pair, bucket: &Bucket) {
     let (east, west) = (&pair.east, &pair.west);
     pair.case("a standby waits for its source");
-    let spec = |side: &Located, own: &str, other: &str, role: &str| {
-        let mut spec = small_spec(&json!({}));
-        spec["backup"] = bucket.prefix(side, own);
-        spec["standby"] = json!({ "role": role, "repository": bucket.prefix(side, other) });
-        spec
-    };
+    let spec = |side, own, other, role| bucket.side(side, small_spec(&json!({})), (own, other), role);
     let mut wrong_key = spec(west, "west", "east", "Standby");
     wrong_key["standby"]["repository"].as_object_mut().unwrap().remove("encryption");
     west.create(&wrong_key);
@@ -119,7 +127,7 @@ fn create(pair: &Pair, bucket: &Bucket) {
     west.create(&spec(west, "west", "east", "Standby"));
     west.wait_for_reason(READY, "Following");
     east.sql(&east.primary(), &event("runs", "ENABLE"));
-    pair::measure_lag(east, west);
+    pair::wait_for_arrival(east, west);
     pair.assert_in_step(east, west);
     assert_read_only(west);
     east.wait_for_reason(READY, "Primary");
@@ -136,7 +144,7 @@ fn survives_failovers_and_updates(pair: &Pair, bucket: &Bucket) {
     west.signal("KILL", &old, "mysqld");
     east.crash_primary();
     west.wait("another head", |it| it["status"]["standby"]["head"] != old);
-    pair::measure_lag(east, west);
+    pair::wait_for_arrival(east, west);
     west.signal("CONT", &old, "baton");
 
     pair.case("a rolling update of the standby, and new passwords on the primary side");
@@ -179,12 +187,6 @@ fn restores_on_either_side(pair: &Pair, time: &str) {
     }
 }
 
-fn scale_operator(side: &Cluster, replicas: u32) {
-    let replicas = format!("--replicas={replicas}");
-    run("kubectl", &["--namespace", OPERATOR_NAMESPACE, "scale", "deployment/baton", &replicas], "");
-    side.kubectl(&["--namespace", OPERATOR_NAMESPACE, "rollout", "status", "deployment/baton"]);
-}
-
 fn loses_the_east(pair: &Pair, bucket: &Bucket) {
     let (east, west) = (&pair.east, &pair.west);
     pair.case("the east loses its network, confirms more writes, and then loses power");
@@ -193,10 +195,6 @@ fn loses_the_east(pair: &Pair, bucket: &Bucket) {
     let unsent = pair.take_writers().unwrap();
     let (instances, last) = (east.instances(), executed(east, &east.primary()));
     scale_operator(east, 0);
-    until("the end of the operator", || {
-        let pods = run("kubectl", &["--namespace", OPERATOR_NAMESPACE, "get", "pods", "--output=name"], "");
-        ensure(pods.is_empty(), pods)
-    });
     instances.iter().for_each(|instance| east.signal("KILL", instance, "baton"));
 
     pair.case("the west is promoted only after the loss is accepted");

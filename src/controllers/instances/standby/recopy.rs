@@ -82,7 +82,7 @@ pub(super) fn begin(inputs: &Inputs<'_>, exporter: &Exporter, status: &mut Stand
             return;
         }
         (status.phase, status.retired_through) = (Phase::Copying, Some(inputs.state.last_number));
-        (status.head, status.compared) = (None, None);
+        (status.head, status.compared, status.export) = (None, None, None);
     }
     status.recopy = Some(request.clone());
 }

@@ -64,7 +64,10 @@ fn describe(found: &Differences) -> Result<String, String> {
         true => {
             Ok(format!("{compared_tables} tables with {compared_rows} rows were equal at {:.0}{but}", Timestamp::now()))
         }
-        false => Err(format!("{found}; start again with `kubectl baton recopy`")),
+        false => Err(format!(
+            "{found}; start again with `kubectl baton recopy`, but first change any stored generated column of these \
+             tables that depends on the time zone"
+        )),
     }
 }
 
