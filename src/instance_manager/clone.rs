@@ -72,10 +72,7 @@ pub(super) async fn run(
             return Err(failed(why));
         }
     }
-    let relay = match donor.address.host().parse::<Ipv6Addr>() {
-        Ok(ip) => Some(Relay::start((ip, donor.address.port()).into()).await.map_err(|it| failed(it.to_string()))?),
-        Err(_) => None,
-    };
+    let relay = relay(&donor, limits).await.map_err(failed)?;
     let source = match &relay {
         Some(relay) => (relay.address.ip().to_string(), relay.address.port()),
         None => (donor.address.host().to_owned(), donor.address.port()),
@@ -106,6 +103,16 @@ pub(super) async fn run(
             Err(failed(error.message))
         }
     }
+}
+
+/// Starts a relay if the donor needs one.
+async fn relay(donor: &Donor, limits: Limits) -> Result<Option<Relay>, String> {
+    let anchor = match donor.address.host().parse::<Ipv6Addr>() {
+        _ if limits.balanced => Some(donor.connect().await.map_err(|error| error.to_string())?),
+        Ok(_) => None,
+        Err(_) => return Ok(None),
+    };
+    Relay::start(donor.address.clone(), anchor).await.map(Some).map_err(|error| error.to_string())
 }
 
 /// Describes an immutable option in which the scratch server differs from the donor.

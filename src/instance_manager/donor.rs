@@ -55,7 +55,7 @@ impl Donor {
         Ok(Self { address, options })
     }
 
-    async fn connect(&self) -> Result<Session, SessionError> {
+    pub(super) async fn connect(&self) -> Result<Session, SessionError> {
         Box::pin(Session::connect(&self.address, &self.options, &ConnectionHints::default(), "baton/clone", CONNECT_MS))
             .await
     }

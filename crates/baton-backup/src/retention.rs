@@ -55,6 +55,10 @@ impl Retention {
             catalog.backups.iter().map(|entry| &entry.manifest).partition(|backup| backup.time >= oldest);
         // Backups run one at a time, so an earlier one without a manifest has failed.
         let failed = catalog.unfinished.iter().filter(|id| **id < newest.id);
+        // The other side of a standby may still need the transactions before the first backup of a new history.
+        let is_new =
+            catalog.checkpoint.side.is_some() && catalog.backups.iter().all(|entry| entry.manifest.time > start);
+        let common = kept.iter().fold(newest.gtids.clone(), |common, backup| common.intersect(&backup.gtids));
         Some(Expired {
             backups: old
                 .into_iter()
@@ -63,7 +67,7 @@ impl Retention {
                 .chain(failed)
                 .cloned()
                 .collect(),
-            transactions: kept.iter().fold(newest.gtids.clone(), |common, backup| common.intersect(&backup.gtids)),
+            transactions: if is_new { GtidSet::default() } else { common },
             oldest,
         })
     }

@@ -1,7 +1,7 @@
 //! Creates the first server of a standby: from the source's repository if that works, and otherwise by a clone.
 
 use super::super::{
-    clone, files,
+    clone,
     manager::Manager,
     offline::Offline,
     options,
@@ -23,11 +23,6 @@ use crate::{
         settings::Config,
     },
 };
-
-/// Number of attempts in a row to get both connections of a clone to the same server.
-const ATTEMPTS_MAX: u32 = 30;
-/// The donor's error if they have reached different servers.
-const OTHER_SERVER: &str = "Clone ACK refers non-ex";
 
 /// Copies the source into the volume's `clone` directory, and returns the options that the data inherits.
 pub(in super::super) async fn run(
@@ -77,7 +72,7 @@ async fn clone(
     accounts: &Accounts,
 ) -> Result<Config, Problem> {
     manager.progress.step("cloning the source");
-    let cloned = Box::pin(clone_one_server(manager, scratch, server)).await;
+    let cloned = Box::pin(clone::run(manager, scratch, server, clone::Limits { balanced: true, ..CLONE })).await;
     // The next scratch server deletes a partial clone.
     scratch.process.kill().await;
     let finished = async {
@@ -94,19 +89,4 @@ async fn clone(
     let result = Box::pin(finished).await;
     manager.progress.clear();
     result
-}
-
-/// Clones through an address that may be a load balancer's. A clone needs two connections to the same server, and fails
-/// at its start if it gets others.
-async fn clone_one_server(manager: &Manager, scratch: &mut Scratch, server: &CloneRequest) -> Result<Config, Problem> {
-    let mut attempts = 0;
-    loop {
-        attempts += 1;
-        match Box::pin(clone::run(manager, scratch, server, clone::Limits { balanced: true, ..CLONE })).await {
-            Err(problem) if problem.message.contains(OTHER_SERVER) && attempts < ATTEMPTS_MAX => {}
-            result => return result,
-        }
-        let partial = manager.settings.volume().partial_clone();
-        files::blocking(move || files::remove(&partial)).await.map_err(files::problem)?;
-    }
 }

@@ -21,6 +21,13 @@ pub const OUTSIDE_FILE: &str = "SELECT /*+ MAX_EXECUTION_TIME(60000) */ TABLESPA
 pub const PROGRESS: &str =
     "SELECT SUM(DATA), SUM(ESTIMATE), SUM(STATE = 'Completed') FROM performance_schema.clone_progress";
 
+/// Builds the query that returns a row if the connection `id` exists and has not logged in yet.
+#[doc(hidden)]
+#[must_use]
+pub fn is_logging_in(id: u32) -> String {
+    format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND USER = 'unauthenticated user'")
+}
+
 /// Builds the statement that copies the server at `host` and `port` into `directory`. It contains the password.
 pub fn into_directory(request: &CloneRequest, host: &str, port: u16, directory: &str) -> String {
     format!(
