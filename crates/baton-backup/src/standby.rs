@@ -67,6 +67,8 @@ pub struct Import {
     pub workers: usize,
     /// Whether the data has yet to be compared.
     pub compares: bool,
+    /// Whether the promotion was requested, and needs a comparison of its own. A change starts the comparison over.
+    pub compares_for_promotion: bool,
     /// Whether a promotion need not wait for the source.
     pub accepts_loss: bool,
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::LazyLock};
 
 use baton_mysql::dialect::quote;
-use regex::Regex;
+use regex::{Match, Regex};
 use serde::{Deserialize, Serialize};
 
 /// The databases of MySQL and of Baton, which are never copied.
@@ -37,6 +37,9 @@ static STATEMENT: LazyLock<Option<Regex>> = LazyLock::new(|| {
     Regex::new(pattern).ok()
 });
 
+/// The optional words before the name in [`STATEMENT`].
+const KEYWORDS: [&str; 4] = ["IF", "TABLE", "PROCEDURE", "FUNCTION"];
+
 /// The part of the source that is imported. The default is every database.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Selection {
@@ -63,13 +66,19 @@ impl Selection {
     /// the patterns of [`replication_filter`] neither to routines and events, nor to the object of a grant.
     #[must_use]
     pub fn excludes_failed_statement(&self, error: &str) -> bool {
+        // `GRANT ... IDENTIFIED BY` of MySQL 5.7 fails in this way, and also changes an account.
+        if error.contains("error in your SQL syntax") {
+            return false;
+        }
         let database = || {
             let (default, statement) = error.split_once("Default database: '")?.1.split_once("'. Query: '")?;
             // ALTER EVENT can move an event into a copied database.
             let upper = statement.to_uppercase();
             let statement = Some(statement).filter(|_| !(upper.starts_with("ALTER") && upper.contains("RENAME")))?;
             let found = STATEMENT.as_ref()?.captures(statement)?;
-            let name = found.get(1).or_else(|| found.get(2))?.as_str().replace("``", "`");
+            // The pattern takes a keyword for the name if it does not know the quotes of the real name.
+            let is_name = |word: &Match<'_>| !KEYWORDS.contains(&word.as_str().to_uppercase().as_str());
+            let name = found.get(1).or_else(|| found.get(2).filter(is_name))?.as_str().replace("``", "`");
             Some(if found.get(3).is_some() { name } else { default.to_owned() })
         };
         database().is_some_and(|name| self.excluded_databases.contains(&name))
@@ -111,8 +120,12 @@ mod tests {
             ("old", "GRANT ALL ON app.* TO a"),
             ("old", "GRANT ALL ON *.* TO a"),
             ("old", "ALTER EVENT e RENAME TO app.e"),
+            ("old", r#"DROP PROCEDURE IF EXISTS "app"."p""#),
         ];
-        assert_eq!(kept.map(excluded), [false; 5]);
+        assert_eq!(kept.map(excluded), [false; 6]);
+        let syntax =
+            "Error 'You have an error in your SQL syntax' on query. Default database: ''. Query: 'GRANT ALL ON old.t";
+        assert!(!Selection::without(["old"]).excludes_failed_statement(syntax));
     }
 
     #[test]

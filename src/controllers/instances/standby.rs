@@ -132,7 +132,8 @@ impl StandbyController {
         let rendered = wanted.map(|it| conditions::render(&status.conditions, &[it], generation, now).swap_remove(0));
         let index = status.conditions.iter().position(|it| it.type_ == STANDBY_READY);
         status.conditions.splice(index.map_or(0..0, |index| index..index + 1), rendered);
-        status.standby = standby;
+        let former = status.standby.take().map(|it| it.id).or(status.former_side_id.take());
+        (status.former_side_id, status.standby) = (former.filter(|_| standby.is_none()), standby);
     }
 
     /// Tells the managers the persisted state, and reports it. A manager that does not respond gets it the next time.

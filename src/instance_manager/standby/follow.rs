@@ -222,6 +222,8 @@ impl Follower {
                 let is_current =
                     order.server.as_ref() == Some(login) && order.import.as_ref().map(import::filter) == *filter;
                 if wanted && is_current && !is_stuck && !state.has_stopped_receiving() {
+                    let is_stalled = round.seen.offers.server.iter().flatten().any(|offer| offer.is_stalled);
+                    let error = error.or(route.err().filter(|_| is_stalled));
                     return error.map_or(Ok(Some(Route::Replication)), |error| Err(Failure::Blocked(error)));
                 }
                 if channel::drain(manager, state, executed).await? && wanted {

@@ -29,7 +29,8 @@ pub(super) fn filter(import: &Import) -> String {
     baton_import::replication_filter(&selection(import))
 }
 
-/// Checks whether the transaction `failed`, for which the applier has reported `error`, is to be skipped.
+/// Checks whether the transaction `failed`, for which the applier has reported `error`, is to be skipped. One of
+/// `skipGtids` is skipped only while a comparison is due, which shows the rows that are missing then.
 pub(super) fn skips(import: &Import, failed: &GtidSet, error: &str) -> bool {
-    import.skip_gtids.contains(failed) || selection(import).excludes_failed_statement(error)
+    import.compares && import.skip_gtids.contains(failed) || selection(import).excludes_failed_statement(error)
 }

@@ -55,7 +55,7 @@ fn each_fault_is_named_and_loses_nothing() {
     pair.case("the section standby is removed from the primary side, and added again");
     pair.write_to(&[west]);
     west.patch(&json!({ "standby": null }));
-    west.wait("no standby", |it| it["status"]["standby"].is_null());
+    west.wait("no standby", |it| it["status"]["standby"].is_null() && it["status"]["formerSideId"].is_string());
     spec["standby"]["role"] = json!("Primary");
     west.patch(&json!({ "standby": spec["standby"] }));
     west.wait("the term", |it| it["status"]["standby"]["term"] == 2);

@@ -1382,8 +1382,8 @@ spec:
                     type: array
                   skipGtids:
                     description: |-
-                      GTID set of transactions that are skipped if they cannot be applied. After a change, the data is compared again.
-                      Default: none.
+                      GTID set of transactions that are skipped if they cannot be applied. After a change, the data is compared again,
+                      and nothing is skipped after that comparison. Default: none.
                     maxLength: 4096
                     minLength: 38
                     type: string
@@ -3494,6 +3494,11 @@ spec:
                 description: |-
                   Name of the MysqlFailover that made the first primary of a new cluster of instances writable. Nothing had
                   failed, so it is not shown as lastFailover.
+                type: string
+              formerSideId:
+                description: >-
+                  The value that standby.id had when spec.standby or spec.import was removed. It
+                  is used again with spec.standby.
                 type: string
               instances:
                 description: The servers that Baton runs (spec.instances).

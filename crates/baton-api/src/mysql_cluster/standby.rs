@@ -124,8 +124,8 @@ pub struct Import {
     #[schemars(length(max = 256), inner(length(min = 1, max = 64)))]
     pub skip_databases: Vec<String>,
 
-    /// GTID set of transactions that are skipped if they cannot be applied. After a change, the data is compared again.
-    /// Default: none.
+    /// GTID set of transactions that are skipped if they cannot be applied. After a change, the data is compared again,
+    /// and nothing is skipped after that comparison. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 38, max = 4096))]
     pub skip_gtids: Option<String>,

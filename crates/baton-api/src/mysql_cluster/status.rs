@@ -75,6 +75,11 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<super::standby::StandbyStatus>,
 
+    /// The value that standby.id had when spec.standby or spec.import was removed. It is used again with spec.standby.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_side_id: Option<String>,
+
     /// Hosts of clients that read a binary log but are not replicas, such as Debezium, canal, mysqlbinlog or Baton's
     /// archiver. They have no effect on a failover. On MariaDB and MySQL 5.6, a replica that Baton has never reached is listed here too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

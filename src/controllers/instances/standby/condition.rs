@@ -194,6 +194,12 @@ impl Gauge {
             () if side.phase == Phase::Promoting => {
                 Reason::ChangingSides.because(inputs.finished(side).err().unwrap_or_else(|| "promoting".to_owned()))
             }
+            () if peer.is_some_and(|peer| peer.term.number == side.term.number && peer.term.holder == side.id) && !side.holds_term() => {
+                Reason::BothStandby.because(format!(
+                    "both sides were primaries, and each has yielded to the other; on the side whose writes are to be kept, \
+                     set role Primary, and {accept}"
+                ))
+            }
             () if side.wants_primary => Reason::SourceWritable.because(format!(
                 "the other side is the primary; set role Standby there while it runs, or here if that is intended; if it is lost, {accept}"
             )),

@@ -83,10 +83,9 @@ impl<'a> Inputs<'a> {
         let (spec, known) = (self.cluster.source.as_ref(), self.cluster.side());
         let on_volumes = self.reports().filter_map(|report| report.stored.as_ref()).max_by_key(|it| it.term.number);
         // An instance that was down during a promotion can return after the source was removed from the spec.
-        let status = &self.cluster.status;
-        let was_writable = status.first_start.is_some() || status.last_failover.is_some() || self.state.is_writable();
-        let newer =
-            on_volumes.filter(|it| known.as_ref().map_or(!was_writable, |known| it.term.number > known.term.number));
+        let former_id = self.cluster.status.former_side_id.as_ref();
+        let newer = on_volumes
+            .filter(|it| known.as_ref().map_or(former_id.is_none(), |known| it.term.number > known.term.number));
         let known = newer.cloned().or(known);
         // Without a source in the spec, a standby stays one.
         let Some(spec) = spec else { return known.filter(|side| side.phase != Phase::Primary) };
@@ -101,7 +100,12 @@ impl<'a> Inputs<'a> {
         let Some(side) = known else {
             let is_running = self.view.is_some();
             let is_clear = is_running || !facts.has_data && (!facts.wants_primary || spec.is_import());
-            let first = Side::first(&self.cluster.uid, &facts, source.is_some() || spec.is_import(), is_running);
+            let first = Side::first(
+                former_id.unwrap_or(&self.cluster.uid),
+                &facts,
+                source.is_some() || spec.is_import(),
+                is_running,
+            );
             // An empty primary would never yield to the other side, because they have no transaction in common.
             let is_checked = |it: &Report| it.checked && (facts.has_data || source.is_some() || it.source_is_absent);
             return (is_clear || self.reports().any(is_checked)).then(|| self.with_events(first.next(&facts)));

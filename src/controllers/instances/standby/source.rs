@@ -114,6 +114,7 @@ impl Routes {
             skip_gtids: self.skip_gtids.clone(),
             workers: spec.workers.unwrap_or(WORKERS) as usize,
             compares: cluster.status.standby.as_ref().is_none_or(|status| status.compared.is_none()),
+            compares_for_promotion: spec.promote && !spec.skip_databases.is_empty(),
             accepts_loss: spec.accept_data_loss,
         };
         Order { import: Some(import), ..order }

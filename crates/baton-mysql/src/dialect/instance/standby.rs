@@ -16,10 +16,11 @@ pub const SIGNAL: &str = "SELECT VARIABLE_VALUE FROM performance_schema.user_var
     JOIN performance_schema.threads USING (THREAD_ID) \
     WHERE VARIABLE_NAME = 'baton_side' AND PROCESSLIST_USER = 'baton_manager' ORDER BY THREAD_ID DESC LIMIT 1";
 
-/// Selects a source's `gtid_purged`, and its transactions. Those include the ones that a replica has yet to apply.
+/// Selects a source's `gtid_purged`, and its transactions. Those include the ones that a running applier has yet to apply.
 pub const SOURCE: &str = "SELECT @@global.gtid_purged, CONCAT_WS(',', @@global.gtid_executed, \
     (SELECT NULLIF(RECEIVED_TRANSACTION_SET, '') FROM performance_schema.replication_connection_status \
-    WHERE CHANNEL_NAME = ''))";
+    JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) \
+    WHERE CHANNEL_NAME = '' AND a.SERVICE_STATE = 'ON'))";
 
 /// Selects a source's `server_uuid`, and whether it is a replica that does not receive or does not apply.
 pub const SOURCE_STALLED: &str = "SELECT @@global.server_uuid, COUNT(*) > 0 FROM \
