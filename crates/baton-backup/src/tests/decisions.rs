@@ -213,7 +213,7 @@ fn retention_keeps_every_moment_of_the_window_restorable() {
     assert_eq!(expired(&catalog, u64::MAX, 1), ("b035".into(), set("1-10")));
     let mut of_a_side = catalog.clone();
     of_a_side.checkpoint.side = Some(baton_core::standby::side::Side::first("east", &<_>::default(), false, true));
-    assert_eq!(expired(&of_a_side, u64::MAX, 1).1, set(""), "a standby may need all of a new history");
+    assert!(expired(&of_a_side, u64::MAX, 1).1.is_empty(), "a standby may need all of a new history");
     assert_eq!(expired(&of_a_side, 15, 1).1, set("1-20"));
 
     let mut wrong_clock = catalog.clone();
