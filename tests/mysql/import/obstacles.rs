@@ -13,6 +13,9 @@ use mysql_async::Conn;
 
 use super::lab::{Lab, imitate_rds, launch, login, send};
 
+const REFERENCE_SYSTEM: &str = r#"CREATE SPATIAL REFERENCE SYSTEM 40000 NAME 'own' DEFINITION
+    'GEOGCS["own",DATUM["own",SPHEROID["own",6378137,298.25]],PRIMEM["own",0],UNIT["degree",0.0174532925199433],AXIS["Lat",NORTH],AXIS["Lon",EAST]]'"#;
+
 on_series! {
     every_obstacle_is_named_at_once: Mysql57 Mysql84;
     unsupported_product_is_the_only_obstacle: Mysql56 MariaDb1011;
@@ -41,6 +44,9 @@ async fn every_obstacle_is_named_at_once(series: Series) {
     let mut server = launch(series, 1, &folder, &[options.as_slice(), &native].concat());
     server.ready().await.unwrap();
     imitate_rds(&server).await;
+    if series != Series::Mysql57 {
+        server.query(REFERENCE_SYSTEM).await.unwrap();
+    }
     let statements = "UPDATE mysql.rds_configuration SET value = NULL; CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'; \
         CREATE DATABASE left_out; CREATE TABLE left_out.t (id INT PRIMARY KEY); USE app; \
         CREATE TABLE old (id INT PRIMARY KEY) ENGINE = MyISAM; CREATE TABLE keyless (a INT); \
@@ -51,9 +57,6 @@ async fn every_obstacle_is_named_at_once(series: Series) {
         CREATE DEFINER = rdsadmin@localhost PROCEDURE provided() DO 1; CREATE DEFINER = former PROCEDURE orphan() DO 1; \
         CREATE USER legacy IDENTIFIED WITH mysql_native_password BY 'legacy'; GRANT SELECT ON app.* TO legacy; \
         INSERT INTO mysql.func VALUES ('fnv_64', 2, 'fnv.so', 'function'); \
-        /*!80000 CREATE SPATIAL REFERENCE SYSTEM 40000 NAME 'own' DEFINITION 'GEOGCS[\"own\",DATUM[\"own\",\
-        SPHEROID[\"own\",6378137,298.25]],PRIMEM[\"own\",0],UNIT[\"degree\",0.0174532925199433],\
-        AXIS[\"Lat\",NORTH],AXIS[\"Lon\",EAST]]' */; \
         XA START 'x'; INSERT INTO keyless VALUES (1); XA END 'x'; XA PREPARE 'x'";
     server.query(&series.words(statements)).await.unwrap();
 
