@@ -80,7 +80,7 @@ bench-backups: ## Measure restores, replays and a long history beside the standa
 bench-import: ## Measure the copy of a live import beside mysqldump (BATON_MB sets the size, 2000 by default; root)
 	dev/test.sh benchmark_import
 
-bench-standby: ## Measure the lag, changes of sides and the end of an import as writers see them (10 minutes after the build; root)
+bench-standby: ## Measure the lag, changes of sides and the end of an import as writers see them (minutes; root)
 	dev/test.sh benchmark_standby
 
 bench-nodes: ## Measure the loss and the drain of nodes as writers see them (10 minutes after the build; root)

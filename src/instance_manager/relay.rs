@@ -1,6 +1,6 @@
 //! Forwards a loopback port to a donor that `CLONE INSTANCE` cannot use directly: one with an IPv6 address, which
 //! `clone_valid_donor_list` does not accept, or one behind a load balancer. If the two connections of a clone reach
-//! different servers, the clone fails or hangs, and it blocks the donor for five minutes.
+//! different servers, the clone fails, or hangs for minutes.
 
 use std::{
     io,

@@ -1,8 +1,8 @@
 //! Follows the source of a cluster with `spec.standby` or `spec.import`, as the operator's [`Order`] says.
 //!
 //! `source` reads the source, and `signal` publishes this cluster's state. On the head, `follow` feeds the server through
-//! `channel`, from a server or from `archive`, until `promotion` is complete. `copy` creates the first server. `import` has
-//! what differs for an import. The decisions are in `core::standby`.
+//! `channel`, from a server or from `archive`, until `promotion` is complete. `copy` creates the first server. `import`
+//! implements the steps that are specific to an import. The decisions are in `core::standby`.
 
 mod archive;
 mod channel;

@@ -97,7 +97,7 @@ impl StandbyController {
         let moved = planner::take_switchover(&side, state, plan);
         let opens = side.phase == Phase::Primary && cluster.side().is_some_and(|it| it.phase == Phase::Promoting);
         if opens {
-            // The other side has used epochs of which this side's status knows nothing.
+            // The table baton.epoch can have higher epochs than this status, because the other side wrote them.
             status.promoted_in_epoch = cluster.status.epoch.max(inputs.head_report().map(|report| report.epoch));
         } else if matches!(side.phase, Phase::Standby | Phase::Promoting) {
             (status.head, status.promoted_in_epoch) = (moved.or_else(|| inputs.choose_head()), None);

@@ -17,7 +17,7 @@ pub(super) struct Promotion {
     goal: Option<GtidSet>,
     /// The server's transactions when it last could not follow the source, and the time since which it has these.
     stalled: Option<(GtidSet, Instant)>,
-    /// Whether a promotion that accepts a loss has got all that it can get.
+    /// Whether a promotion that accepts a loss has stopped waiting for the source.
     gave_up: bool,
 }
 
@@ -42,7 +42,7 @@ impl Promotion {
     }
 
     /// Notes that no route brings the server forward. A promotion that accepts a loss then stops waiting: at once, or
-    /// after [`PATIENCE`] if the cause `may_pass`.
+    /// after [`PATIENCE`] if the failure may be temporary (`may_pass`).
     pub(super) fn note_stall(&mut self, executed: &GtidSet, may_pass: bool) {
         if self.term.gtids.is_none() && self.goal.is_some() {
             self.stalled.take_if(|(gtids, _)| gtids != executed);

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn stalled_replica_is_drained_but_proves_no_currency() {
+    fn stalled_replica_is_drained_but_not_used_to_measure_the_lag() {
         let stalled = |last| by_server(Offer { is_stalled: true, ..offer(last, 9) });
         assert_eq!(route(&stalled(12)), Ok(Some(Route::Replication)));
         assert_eq!(route(&stalled(10)), Err(Reason::SourceUnavailable));

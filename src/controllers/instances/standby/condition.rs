@@ -235,11 +235,11 @@ fn imported(inputs: &Inputs<'_>) -> Verdict {
     }
 }
 
-/// Adds what the user should do first to the head's obstacle.
+/// Adds advice to the message of the head's obstacle.
 fn explain(obstacle: &Obstacle, report: &Report, status: &StandbyStatus, hint: Option<String>) -> Obstacle {
     let first = match (obstacle.reason, &report.source_failure, &status.export) {
         (Reason::FellBehind, Some(failure), _) => {
-            Some(format!("first fix the other route, which may have them: {failure}"))
+            Some(format!("first fix the other route, which may still have these transactions: {failure}"))
         }
         (Reason::Diverged, _, Some(_)) => {
             Some("first fetch their export, which status.standby.export names".to_owned())

@@ -149,7 +149,7 @@ impl<'a> Inputs<'a> {
         topology::final_set(&state.snapshot, &state.policy)
     }
 
-    /// Returns the transactions of a head that can be made writable, or what the promotion waits for.
+    /// Returns the transactions of a head that can be made writable, or the reason why the promotion waits.
     pub(super) fn finished(&self, side: &Side) -> Result<GtidSet, String> {
         let is_done = |it: &&Report| it.finished && it.stored.as_ref().is_some_and(|it| it.term == side.term);
         let report = self.head_report().filter(is_done).ok_or("applying the source's last transactions")?;
