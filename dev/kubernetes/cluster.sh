@@ -31,7 +31,7 @@ node_name=node0
 service_range=198.19.0.0/16
 api_service_ip=198.19.0.1
 dns_ip=198.19.0.10
-pod_range=198.18.1.0/24
+pod_range=${BATON_POD_RANGE:-198.18.1.0/24}
 api_url="https://$node_ip:6443"
 # The node that a script works on: node0, which has the control plane, or the worker that use_worker selects.
 node_state=$state node_pids=$pids node_logs=$logs node_cgroup=$BATON_NAME worker=''

@@ -148,11 +148,12 @@ stage_nodes() {
 
 # two_sites VALUES [PROGRAM]: starts two nodes that cannot reach each other, each with its own API server and operator.
 two_sites() {
-  local site
+  # The writers tell the servers apart by their addresses.
+  local site number=1
   dev/s3/build.sh >/dev/null
   dev/mysql/fetch.sh 8.0 >/dev/null
   for site in west east; do
-    node_with "$site" 1.34 "${@:2}"
+    BATON_POD_RANGE=198.18.$((number++)).0/24 node_with "$site" 1.34 "${@:2}"
     trap 'for site in west east; do BATON_INSTANCE=test-$site dev/kubernetes/down.sh; done' EXIT
     operator_for_instances "$1" mysql-8.0 mysql-8.4
   done

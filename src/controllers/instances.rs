@@ -63,7 +63,7 @@ use kube::{
     },
 };
 use sha2::{Digest, Sha256};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use self::reconcile::InstanceController;
 use super::{
@@ -76,6 +76,7 @@ use super::{
 use crate::{
     api::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::instances::names::LABEL_INSTANCE},
     controllers::model::Known,
+    core::model::id::ClusterKey,
     k8s::cache,
 };
 
@@ -83,6 +84,8 @@ use crate::{
 const CONCURRENCY: u16 = 16;
 /// Time for which triggers are collected, so that a burst of pod events causes one reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(50);
+/// Number of requests for a reconciliation that can wait.
+const DUE_MAX: usize = 64;
 
 /// Operator settings for the pods of instances.
 #[derive(Debug, Clone)]
@@ -131,14 +134,17 @@ async fn control(
 ) {
     let pods = if settings.is_some() { pod_triggers(shared, namespaces) } else { stream::empty().boxed() };
     known.mark_changed();
+    let (due, mut requests) = mpsc::channel::<ClusterKey>(DUE_MAX);
+    let requested = stream::poll_fn(move |context| requests.poll_recv(context));
+    let requested = requested.map(|key| ObjectRef::new(&key.name).within(&key.namespace));
     let track = |clusters| {
-        let tracker = Tracker { shared: shared.clone(), settings, nodes, clusters, seen: Known::new() };
+        let tracker = Tracker { shared: shared.clone(), settings, nodes, due, clusters, seen: Known::new() };
         let changed = stream::unfold((known, tracker), async |(mut known, mut tracker)| {
             known.changed().await.ok()?;
             let changed = tracker.update(&known.borrow_and_update());
             Some((stream::iter(changed), (known, tracker)))
         });
-        stream::select(changed.flatten(), pods).boxed()
+        stream::select(changed.flatten(), stream::select(pods, requested)).boxed()
     };
     per_cluster::run("instances", Config::default().concurrency(CONCURRENCY).debounce(DEBOUNCE), track).await;
 }
@@ -164,6 +170,8 @@ struct Tracker {
     shared: Shared,
     settings: Option<InstanceSettings>,
     nodes: Option<watch::Receiver<nodes::Listed>>,
+    /// Lets a controller request its own next reconciliation.
+    due: mpsc::Sender<ClusterKey>,
     clusters: Clusters,
     seen: Known,
 }
@@ -184,9 +192,11 @@ impl Tracker {
         let changed = self.seen.iter().filter(|(key, new)| before.get(*key).is_none_or(|old| !Arc::ptr_eq(old, new)));
         let mut triggers = Vec::new();
         for (key, _) in changed {
-            let (shared, settings, nodes, own) =
-                (self.shared.clone(), self.settings.clone(), self.nodes.clone(), key.clone());
-            let new = move || InstanceController::new(shared.clone(), settings.clone(), nodes.clone(), own.clone());
+            let (shared, settings, nodes, due, own) =
+                (self.shared.clone(), self.settings.clone(), self.nodes.clone(), self.due.clone(), key.clone());
+            let new = move || {
+                InstanceController::new(shared.clone(), settings.clone(), nodes.clone(), due.clone(), own.clone())
+            };
             triggers.push(self.clusters.add(key, new));
         }
         triggers

@@ -28,11 +28,12 @@ use crate::{
     backup::{
         protocol::{RENEW, RestoreOrder},
         repository,
-        standby::{self as source, COPY, ORDER},
+        standby::{self as source, COPY, ORDER, PROGRESS},
     },
     core::{
         instances::protocol::{self, Accounts, CloneRequest, ExportState, Initialize, Phase, Purge, Repair, Report},
         model::gtid::GtidSet,
+        standby::report::Progress,
     },
 };
 
@@ -60,6 +61,7 @@ pub(super) fn control(manager: Arc<Manager>) -> Router {
         .route(protocol::EXPORT, post(export))
         .route(ORDER, post(follow_source))
         .route(COPY, post(copy_source))
+        .route(PROGRESS, post(next_progress))
         .layer(DefaultBodyLimit::max(BODY_MAX))
         .with_state(manager)
 }
@@ -127,6 +129,10 @@ async fn follow_source(State(manager): Shared, body: Bytes) -> Reply {
     let accepted = standby::accept(&manager, parse_order(&body)?).await;
     accepted.map_err(|error| failed(format!("failed to store the state of the standby: {error}")))?;
     Ok(Json(manager.update(|state| state.report.clone())))
+}
+
+async fn next_progress(State(manager): Shared, body: Bytes) -> Reply<Progress> {
+    Ok(Json(standby::next_progress(&manager, &parse(&body)?).await))
 }
 
 async fn copy_source(manager: Shared, body: Bytes) -> Reply {

@@ -13,7 +13,7 @@ use crate::{
     backup::shutdown,
     core::instances::protocol::Phase,
     mysql::{
-        dialect::instance::server::{BLOCK_WRITES, CLIENTS, GO_OFFLINE, STOP_AWAITING_ACKS, kill},
+        dialect::instance::server::{BLOCK_WRITES, CLIENTS, GO_OFFLINE, HAS_REPLICAS, STOP_AWAITING_ACKS, kill},
         local::{SqlError, within},
     },
 };
@@ -62,7 +62,7 @@ async fn prepare(manager: &Manager) -> Result<(), SqlError> {
     drop(within(STEP, manager.query(shutdown::SET_BEGUN)).await);
     let followed = archiver(manager).await.0;
     wait_until_unused(manager).await;
-    let alone = Role::read(manager).await.is_ok_and(|role| !role.has_replicas && !role.has_channel);
+    let alone = read_role(manager).await.is_ok_and(|(role, has_replicas)| !has_replicas && !role.has_channel);
     let followed = alone && (followed || archiver(manager).await.0);
     fence(manager).await?;
     if Role::read(manager).await.is_ok_and(|role| role.has_channel) {
@@ -94,23 +94,29 @@ async fn archiver(manager: &Manager) -> (bool, bool) {
 
 /// Waits for the operator to switch over, and to route the clients to other servers.
 async fn wait_until_unused(manager: &Manager) {
-    let Ok(role) = Role::read(manager).await else { return };
-    if !role.has_replicas {
+    let Ok((role, has_replicas)) = read_role(manager).await else { return };
+    if !has_replicas {
         if role.read_only {
             sleep(DRAIN).await;
         }
         return;
     }
     // A server that is read-only and has replicas can be in the middle of a switchover.
-    if wait_for(manager, SWITCHOVER, |role| role.read_only).await {
-        wait_for(manager, REPOINT, |role| !role.has_replicas && role.has_channel).await;
+    if wait_for(manager, SWITCHOVER, |(role, _)| role.read_only).await {
+        wait_for(manager, REPOINT, |(role, has_replicas)| !has_replicas && role.has_channel).await;
     }
 }
 
+/// Returns the server's role, and whether a replica is connected.
+async fn read_role(manager: &Manager) -> Result<(Role, bool), SqlError> {
+    let has_replicas = within(STEP, manager.query(HAS_REPLICAS)).await?.concat() == ["1"];
+    Ok((Role::read(manager).await?, has_replicas))
+}
+
 /// Returns whether the server met `condition` within `limit`.
-async fn wait_for(manager: &Manager, limit: Duration, condition: fn(Role) -> bool) -> bool {
+async fn wait_for(manager: &Manager, limit: Duration, condition: fn((Role, bool)) -> bool) -> bool {
     let met = async {
-        while !Role::read(manager).await.is_ok_and(condition) {
+        while !read_role(manager).await.is_ok_and(condition) {
             sleep(POLL).await;
         }
     };

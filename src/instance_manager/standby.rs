@@ -19,7 +19,7 @@ use std::{convert::Infallible, io, time::Duration};
 use serde::{Deserialize, Serialize};
 use tokio::{
     sync::{Mutex, watch},
-    time::timeout,
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -31,7 +31,7 @@ use crate::{
     core::{
         model::gtid::GtidSet,
         standby::{
-            report::Report,
+            report::{Progress, Report},
             side::{Phase, Side},
         },
     },
@@ -40,6 +40,9 @@ use crate::{
 /// Time for which a former primary waits for the operator's permission to start. Without the operator, it could not
 /// become writable anyway.
 const START_WAIT: Duration = Duration::from_secs(300);
+
+/// Longest time for which a request for the progress stays open, and the interval at which it is checked.
+const PROGRESS_WAIT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(10));
 
 /// The state that the tasks share.
 #[derive(Debug, Default)]
@@ -51,6 +54,8 @@ pub(super) struct Standby {
     accepting: Mutex<()>,
     /// Lock for starting and stopping the channel.
     channel: Mutex<()>,
+    /// Lock that a running comparison of an import holds.
+    comparison: Mutex<()>,
 }
 
 /// The content of [`Volume::standby`].
@@ -95,6 +100,18 @@ pub(super) async fn accept(manager: &Manager, order: Order) -> io::Result<()> {
     }
     manager.standby.order.send_if_modified(|last| last.replace(order.clone()) != Some(order));
     Ok(())
+}
+
+/// Returns the progress as soon as it differs from `known`.
+pub(super) async fn next_progress(manager: &Manager, known: &Progress) -> Progress {
+    let began = Instant::now();
+    loop {
+        let progress = report(manager, |it| it.progress());
+        if progress != *known || began.elapsed() >= PROGRESS_WAIT.0 {
+            return progress;
+        }
+        sleep(PROGRESS_WAIT.1).await;
+    }
 }
 
 /// Delays the first start of a server that may have been a primary, until the operator has checked whether the other

@@ -29,15 +29,13 @@ pub(super) struct Role {
     /// Whether the receiver and the applier of a channel are running.
     pub(super) replicating: bool,
     pub(super) has_channel: bool,
-    /// Whether a replica is connected. The archiver does not count, because it sets no `@replica_uuid`.
-    pub(super) has_replicas: bool,
 }
 
 impl Role {
     pub(super) async fn read(manager: &Manager) -> Result<Self, SqlError> {
         let row = local::first(within(TIMEOUT, manager.query(ROLE)).await?)?;
-        let [read_only, offline, replicating, has_channel, has_replicas] = row.map(|flag| flag == "1");
-        Ok(Self { read_only, offline, replicating, has_channel, has_replicas })
+        let [read_only, offline, replicating, has_channel] = row.map(|flag| flag == "1");
+        Ok(Self { read_only, offline, replicating, has_channel })
     }
 
     pub(super) fn is_writable(self) -> bool {

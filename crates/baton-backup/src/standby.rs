@@ -22,6 +22,9 @@ pub const ORDER: &str = "/standby";
 /// `POST` with an [`Order`]: creates the cluster's first server from the source. Allowed while the manager waits for
 /// data.
 pub const COPY: &str = "/copy";
+/// `POST` with the [`Progress`](baton_core::standby::report::Progress) that the operator knows. The manager responds with
+/// its own as soon as that differs, or after some seconds.
+pub const PROGRESS: &str = "/standby/progress";
 
 /// The operator's instructions to one instance of a cluster that has a source.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -349,7 +349,7 @@ fn conditions_without_view(starting: bool) -> Vec<DesiredCondition> {
     let (reason, message) = if starting {
         ("Starting", "waiting for the first probes of the servers")
     } else {
-        (NOT_SERVED, "Baton does not manage this cluster; the Stalled condition gives the reason")
+        (NOT_SERVED, "Baton probes no server of this cluster; the Stalled condition gives the reason")
     };
     let unknown = |type_| DesiredCondition::new(type_, Truth::Unknown, reason, message);
     let mut wanted: Vec<_> =

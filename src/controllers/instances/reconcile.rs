@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
 use kube::{Api, core::ObjectMeta};
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{mpsc, watch},
+    time::Instant,
+};
 
 use super::{
     InstanceSettings,
@@ -111,6 +114,7 @@ impl InstanceController {
         shared: Shared,
         settings: Option<InstanceSettings>,
         nodes: Option<watch::Receiver<Listed>>,
+        due: mpsc::Sender<ClusterKey>,
         key: ClusterKey,
     ) -> Self {
         let (marks, fixed_size, failure, failing_since, disturbed_since) = Default::default();
@@ -130,7 +134,7 @@ impl InstanceController {
             nodes,
             spreading: Spreading::default(),
             healing: Healing::default(),
-            standby: StandbyController::default(),
+            standby: StandbyController::new(due),
             label_refusal: None,
             warnings: Vec::new(),
         }

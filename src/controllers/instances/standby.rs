@@ -8,19 +8,21 @@ pub(super) mod pods;
 mod recopy;
 pub(super) mod source;
 pub(crate) mod stored;
+mod watcher;
 
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::{sync::mpsc, time::Instant};
 
 use self::{
     condition::Gauge,
     facts::Inputs,
     recopy::Exporter,
     source::{Routes, Source},
+    watcher::Watcher,
 };
 use super::{
     engine_view::EngineView,
@@ -40,6 +42,7 @@ use crate::{
             protocol,
             state::{Instance, State},
         },
+        model::id::ClusterKey,
         standby::side::{Phase, Side},
     },
     k8s::conditions,
@@ -49,26 +52,34 @@ use crate::{
     },
 };
 
-/// Time to the next reconciliation while the sides change, and otherwise.
-const INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-/// Time after the last step of a change of sides from which the longer interval applies.
-const CHANGE: Duration = Duration::from_secs(60);
+/// Time to the next reconciliation while a change of sides waits for the engine's probes, and otherwise.
+const INTERVALS: (Duration, Duration) = (Duration::from_millis(25), Duration::from_secs(2));
+/// Time for which the shorter interval applies.
+const CHANGE: Duration = Duration::from_secs(10);
 /// Interval at which an unchanged order is sent again.
 const RESEND: Duration = Duration::from_secs(30);
 
 /// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
-#[derive(Default)]
 pub(super) struct StandbyController {
     routes: source::Cache,
     gauge: Gauge,
     exporter: Exporter,
     /// The order that each instance has, and the time at which it was sent.
     sent: BTreeMap<u32, (Order, Instant)>,
-    /// The persisted state, and the time since which it is unchanged.
-    steady_since: Option<(Side, Instant)>,
+    watcher: Watcher,
+    /// The persisted state.
+    side: Option<Side>,
+    /// Time since which a change of sides waits for the engine's probes.
+    waits_since: Option<Instant>,
 }
 
 impl StandbyController {
+    /// `due` receives the cluster when a reconciliation should start at once.
+    pub(super) fn new(due: mpsc::Sender<ClusterKey>) -> Self {
+        let (routes, gauge, exporter, sent) = Default::default();
+        Self { routes, gauge, exporter, sent, watcher: Watcher::new(due), side: None, waits_since: None }
+    }
+
     /// Reads the Secrets of the source, unless they have been read recently.
     pub(super) async fn prepare(&mut self, shared: &Shared, cluster: &Cluster) -> Result<(), Failure> {
         Box::pin(self.routes.refresh(shared, cluster)).await
@@ -142,8 +153,8 @@ impl StandbyController {
         Box::pin(self.send_orders(executor)).await;
         Box::pin(self.exporter.advance(executor)).await;
 
-        let (side, before) = (cluster.side(), self.steady_since.take());
-        if let (Some(side), Some((before, _))) = (&side, &before)
+        let (side, before) = (cluster.side(), self.side.take());
+        if let (Some(side), Some(before)) = (&side, &before)
             && (side.phase, side.term.number) != (before.phase, before.term.number)
         {
             let event = SideChanged { cluster: &cluster.key, before, side };
@@ -160,7 +171,19 @@ impl StandbyController {
             missing: gauge.missing,
         }
         .emit(&shared.metrics);
-        self.steady_since = side.map(|side| before.filter(|(last, _)| *last == side).unwrap_or((side, Instant::now())));
+        self.side = side;
+        self.await_next_step(executor);
+    }
+
+    /// Prepares to take the next step of a change of sides without delay.
+    fn await_next_step(&mut self, executor: &Executor<'_>) {
+        let inputs = Inputs { cluster: executor.cluster, state: executor.state, view: None };
+        let (phase, wants_primary) = self.side.as_ref().map(|side| (side.phase, side.wants_primary)).unzip();
+        let follows = matches!(phase, Some(Phase::Standby | Phase::Promoting));
+        self.watcher.update(executor, follows && wants_primary == Some(true));
+        let has_finished = follows && inputs.head_report().is_some_and(|report| report.finished);
+        let waits = has_finished || phase == Some(Phase::Demoting);
+        self.waits_since = waits.then(|| self.waits_since.unwrap_or_else(Instant::now));
     }
 
     /// Sends each manager its order, unless it has it. A manager that has restarted has not checked the source.
@@ -184,10 +207,11 @@ impl StandbyController {
 
     /// Returns the longest time to the next reconciliation.
     pub(super) fn pause(&self) -> Duration {
-        let Some((side, since)) = &self.steady_since else { return Duration::MAX };
-        let changes =
-            side.wants_primary != (side.phase == Phase::Primary) || side.phase == Phase::Standby && side.holds_term();
-        if changes && since.elapsed() < CHANGE { INTERVALS.0 } else { INTERVALS.1 }
+        match self.waits_since {
+            _ if self.side.is_none() => Duration::MAX,
+            Some(since) if since.elapsed() < CHANGE => INTERVALS.0,
+            _ => INTERVALS.1,
+        }
     }
 }
 

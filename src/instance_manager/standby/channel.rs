@@ -120,7 +120,7 @@ pub(super) async fn remove_stopped(manager: &Manager, import: Option<&Import>) -
     remove(manager).await?;
     let Some([number, message, gtid, _]) = row else { return Ok(None) };
     let failed = gtid.parse::<GtidSet>().ok().filter(|set| !set.is_empty());
-    if let Some((set, _)) = failed.zip(import).filter(|(set, import)| import::skips(import, set, &message)) {
+    if let Some((set, _)) = failed.zip(import).filter(|(set, import)| import::skips(manager, import, set, &message)) {
         manager.connect().await?.execute(&errant::empty(&set)).await?;
         tracing::info!(gtid, error = number, "skipped a transaction of the source");
         return Ok(None);

@@ -11,6 +11,7 @@ pub(super) use self::{
     copy::run as copy,
     reading::{Reader, Remains},
 };
+use super::{super::manager::Manager, report};
 use crate::{
     backup::{protocol::Server, standby::Import},
     core::{instances::protocol::CloneRequest, model::gtid::GtidSet},
@@ -30,7 +31,9 @@ pub(super) fn filter(import: &Import) -> String {
 }
 
 /// Checks whether the transaction `failed`, for which the applier has reported `error`, is to be skipped. One of
-/// `skipGtids` is skipped only while a comparison is due, which shows the rows that are missing then.
-pub(super) fn skips(import: &Import, failed: &GtidSet, error: &str) -> bool {
-    import.compares && import.skip_gtids.contains(failed) || selection(import).excludes_failed_statement(error)
+/// `skipGtids` is skipped only before a comparison begins, which then shows the rows that are missing.
+pub(super) fn skips(manager: &Manager, import: &Import, failed: &GtidSet, error: &str) -> bool {
+    let has_begun = manager.standby.comparison.try_lock().is_err() || report(manager, |it| it.compared.is_some());
+    import.compares && !has_begun && import.skip_gtids.contains(failed)
+        || selection(import).excludes_failed_statement(error)
 }

@@ -109,6 +109,8 @@ mod tests {
             let ((mut promotion, mut seen), has) = (start(gtids), transactions(1, 5));
             read(&mut seen, None);
             advance(PATIENCE).await;
+            assert!(!promotion.is_complete(None, &seen, &has), "one failed reading is not enough");
+            read(&mut seen, None);
             promotion.note_stall(&has, false);
             assert_eq!(promotion.is_complete(None, &seen, &has), is_complete);
         }

@@ -60,12 +60,14 @@ pub(super) struct Seen {
 }
 
 impl Seen {
-    /// Checks whether each route was read after `time`, or has been failing for [`PATIENCE`].
+    /// Checks whether each route was read after `time`, or has been failing for [`PATIENCE`]. That takes two failures,
+    /// because one timeout on a busy machine already lasts longer.
     pub(super) fn is_newer_than(&self, time: Instant) -> bool {
         [&self.offers.server, &self.offers.repository].into_iter().enumerate().all(|(index, offer)| match offer {
             None => self.attempts[index].is_some(),
             Some(Ok(_)) => self.attempts[index] >= Some(time),
-            Some(Err(_)) => self.failing_since[index].is_some_and(|since| since.elapsed() >= PATIENCE),
+            Some(Err(_)) => self.failing_since[index]
+                .is_some_and(|since| since.elapsed() >= PATIENCE && self.attempts[index] > Some(since)),
         })
     }
 

@@ -48,6 +48,7 @@ fn each_fault_is_named_and_loses_nothing() {
 
     spec["instances"]["image"] = json!(MYSQL_8_4);
     is_recreated(&pair, &bucket, &spec);
+    is_stopped(&pair);
     names_a_foreign_history(&pair, &bucket);
     names_an_expired_archive(&pair, &bucket);
     promotes_across_a_crash(&pair);
@@ -91,6 +92,16 @@ fn is_recreated(pair: &Pair, bucket: &Bucket, spec: &Value) {
     pair.assert_in_step(east, west);
 }
 
+fn is_stopped(pair: &Pair) {
+    pair.case("the standby is stopped, and started again");
+    pair.write_to(&[&pair.east]);
+    pair.west.change(&json!({ "stopped": true }));
+    pair.west.wait_for_reason(READY, "Stopped");
+    pair.west.wait("no pods", |_| pair.west.pods().is_empty());
+    pair.west.change(&json!({ "stopped": false }));
+    pair.assert_in_step(&pair.east, &pair.west);
+}
+
 fn names_a_foreign_history(pair: &Pair, bucket: &Bucket) {
     let (east, west) = (&pair.east, &pair.west);
     pair.case("the standby is pointed to another cluster");
@@ -112,6 +123,9 @@ fn names_an_expired_archive(pair: &Pair, bucket: &Bucket) {
     pair.case("the archive expires while the standby cannot read it");
     bucket.west.cut();
     west.wait_for_reason(READY, "SourceUnavailable");
+    west.request("mysql.baton.dev/recopy");
+    west.wait("the delay", |it| text(&condition(it, READY)["message"]).contains("waits until the source can be read"));
+    west.kubectl(&["annotate", "mysqlcluster", "shop", "mysql.baton.dev/recopy-"]);
     pair.write_to(&[east]);
     let segments = bucket.folder("east").join(text(&east.status()["backup"]["history"])).join("binlog");
     let list = || Vec::from_iter(fs::read_dir(&segments).unwrap().map(|entry| entry.unwrap().path()));

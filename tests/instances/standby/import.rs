@@ -18,6 +18,7 @@ use crate::{
     fixture::{
         Cluster,
         commands::RUNTIME,
+        condition,
         sites::{EAST, Link, NODE},
         small_spec, stays, text,
     },
@@ -88,6 +89,7 @@ impl Source {
         cluster.wait_for_reason(READY, "SourceWritable");
         stays(|| assert_read_only(cluster));
         self.sql("SET GLOBAL read_only = ON");
+        pair::wait_for_another_server(&writers);
         pair::wait_for_primary(cluster);
         assert!(RUNTIME.block_on(writers.acknowledged(10, Duration::from_secs(60))));
         let load = (config, RUNTIME.block_on(writers.stop()));
@@ -139,14 +141,16 @@ fn live_server_is_checked_copied_followed_compared_and_replaced() {
     cluster.wait_for_reason(READY, "Following");
 
     skips_statements(&cluster, &source);
-    promotes(&cluster, &source);
+    let outdated = promotes(&cluster, &source);
     assert_eq!(pair::lost(&cluster.service(), &load), 0);
 
     cluster.case("the import is removed from the spec, and the cluster fails over as any other");
-    cluster.settle();
     let pods = cluster.pods();
     cluster.patch(&json!({ "import": null }));
     cluster.wait("no standby", |it| it["status"]["standby"].is_null());
+    cluster.signal("CONT", &outdated, "baton");
+    stays(|| assert!(standby(&cluster).is_null(), "an outdated volume must not make the cluster a standby again"));
+    cluster.settle();
     assert!(cluster.try_patch(&json!({ "import": spec["import"] })).unwrap_err().contains("only on a new cluster"));
     cluster.start_writers();
     cluster.crash_primary();
@@ -169,7 +173,8 @@ fn skips_statements(cluster: &Cluster, source: &Source) {
     cluster.wait_for_reason(READY, "Following");
 }
 
-fn promotes(cluster: &Cluster, source: &Source) {
+/// Returns an instance whose manager is frozen, so that its volume does not learn of the promotion.
+fn promotes(cluster: &Cluster, source: &Source) -> String {
     cluster.case("the source stops and resumes its writes while the operator is down");
     let compared = standby(cluster)["compared"].take();
     plugin(cluster, &["promote", "shop", "--no-wait"]).unwrap();
@@ -190,6 +195,8 @@ fn promotes(cluster: &Cluster, source: &Source) {
     source.sql("SET GLOBAL read_only = OFF; RESET REPLICA ALL");
 
     cluster.case("the promotion waits for the source");
+    let outdated = cluster.instances().into_iter().find(|instance| *instance != head).unwrap();
+    cluster.signal("STOP", &outdated, "baton");
     source.cut_over(cluster);
     let objects = "SELECT STATUS FROM information_schema.EVENTS; SHOW DATABASES LIKE 'logs'";
     assert_eq!(cluster.sql(&cluster.primary(), objects), "ENABLED");
@@ -198,4 +205,7 @@ fn promotes(cluster: &Cluster, source: &Source) {
     cluster.wait_for_reason(READY, "Imported");
     source.sql("INSERT INTO app.keyless VALUES ('too late')");
     assert!(cluster.wait_for_reason(READY, "SourceWritable").contains("will not get"));
+    source.link.cut();
+    stays(|| assert_eq!(condition(&cluster.object(), READY)["reason"], "SourceWritable", "without the source"));
+    outdated
 }

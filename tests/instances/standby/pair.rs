@@ -87,6 +87,8 @@ impl Pair {
     pub fn change_sides(&self, from: &Located, to: &Located, request: impl FnOnce()) -> f64 {
         self.write_to(&[from, to]);
         request();
+        EAST.enter();
+        wait_for_another_server(&self.running.borrow().as_ref().unwrap().1);
         wait_for_primary(to);
         let epochs = [from, to].map(|side| side.status()["epoch"].as_i64());
         assert!(epochs[0] < epochs[1], "the new primary must use a new epoch: {epochs:?}");
@@ -117,6 +119,13 @@ impl Pair {
             }
         }
     }
+}
+
+/// Waits until a second server has confirmed a write. Polling the status meanwhile would slow the promotion down.
+pub fn wait_for_another_server(writers: &Writers) {
+    let history = writers.history();
+    let first = &history.servers[usize::from(history.reigns()[0].server)];
+    assert!(RUNTIME.block_on(writers.written_elsewhere(first, 0, Duration::from_secs(180))).is_some(), "no promotion");
 }
 
 /// Returns the number of confirmed rows that a server of the current site lacks.

@@ -1,6 +1,6 @@
 //! Two sides that replicate from each other, at first without a bucket.
 
-use baton::mysql::dialect::instance::server::ROLE;
+use baton::mysql::dialect::instance::server::HAS_REPLICAS;
 use serde_json::{Value, json};
 
 use super::{
@@ -105,7 +105,7 @@ fn create(pair: &Pair, links: &Links) {
     pair.assert_in_step(east, west);
     assert_eq!(items(&east.status()["servers"]).len(), 3, "the standby is no server of the primary side");
     for replica in east.replicas() {
-        assert!(east.sql(&replica, ROLE).ends_with('0'), "a shutdown must not wait for the standby to take over");
+        assert_eq!(east.sql(&replica, HAS_REPLICAS), "0", "a shutdown must not wait for the standby to take over");
     }
 }
 

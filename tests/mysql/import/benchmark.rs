@@ -1,4 +1,4 @@
-//! Compares a copy with `mysqldump | mysql`. `BATON_MB` sets the size of the data.
+//! Compares a copy with `mysqldump | mysql`, both under writers. `BATON_MB` sets the size of the data.
 
 use std::{
     path::Path,
@@ -13,7 +13,7 @@ use baton::testing::{
 };
 use mysql_async::prelude::Queryable;
 
-use super::lab::{Lab, launch, numbers};
+use super::lab::{Lab, Writers, launch, numbers};
 
 const CONFIG: [&str; 3] =
     ["--innodb-buffer-pool-size=512M", "--innodb-redo-log-capacity=512M", "--innodb-log-buffer-size=16M"];
@@ -63,12 +63,14 @@ async fn copy_beside_mysqldump() {
     let megabytes = std::env::var("BATON_MB").map_or(2000, |text| text.parse().unwrap());
     let lab = Lab::with(Series::Mysql84, Series::Mysql84, &CONFIG).await;
     fill(&lab, megabytes).await;
+    let writers = Writers::start(&lab, 4, Duration::from_millis(40)).await;
     let (copied, own) = measure("copy", &lab, &lab.target, lab.copy(|_| ())).await;
     let copied = copied.unwrap();
     println!("{} rows with {} MB", copied.rows, copied.bytes / 1_000_000);
     lab.follow(&copied).await;
     let differences = measure("comparison", &lab, &lab.target, lab.compare()).await.0;
     assert!(differences.is_empty(), "{differences}");
+    lab.target.query("STOP REPLICA").await.unwrap();
 
     let programs = Path::new(&conda::program("mysqldump").unwrap().unwrap()).with_file_name("env/bin");
     let client = |port: u16| format!("--no-defaults -h127.0.0.1 -P{port} -ubaton -pbaton");
@@ -92,4 +94,5 @@ async fn copy_beside_mysqldump() {
         assert_eq!(other.value(count).await.unwrap(), lab.target.value(count).await.unwrap());
         println!("the copy is {:.2} times as fast", took.div_duration_f64(own));
     }
+    writers.stop().await;
 }

@@ -37,6 +37,24 @@ pub struct Report {
     pub compared: Option<Result<String, String>>,
 }
 
+/// The part of a [`Report`] that the next step of a promotion waits for.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Progress {
+    /// The state that the source publishes.
+    pub source: Option<Side>,
+    /// See [`Report::finished`].
+    pub finished: bool,
+}
+
+impl Report {
+    /// Returns the part that the next step of a promotion waits for.
+    #[must_use]
+    pub fn progress(&self) -> Progress {
+        Progress { source: self.source.as_ref().and_then(|source| source.side.clone()), finished: self.finished }
+    }
+}
+
 /// The state of the source.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

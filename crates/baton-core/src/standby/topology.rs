@@ -48,22 +48,33 @@ impl Policy {
     }
 }
 
-/// Returns the actions that are due, at most one for each server. A pause and maintenance stop all but the fence.
+/// Returns the actions that are due. A second one for a server is the fallback for its first. A pause and maintenance stop
+/// all but the fence.
 #[must_use]
 pub fn due(snapshot: &Snapshot, policy: &Policy) -> Vec<PlannedAction> {
     let responding = || snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let head = responding().find(|(addr, _)| policy.head() == Some(addr));
+    let is_demoting = policy.instances.standby == Some(Mode::Demoting);
     let plan = |(addr, seen): Server<'_>| {
         let free = !policy.paused && policy.exclusion_reason(addr).is_none();
-        let (action, reason) = fence(seen).or_else(|| match head {
-            _ if policy.instances.standby == Some(Mode::Demoting) => probe_again(snapshot, seen),
+        // The fence turns semi-sync off, which blocks the server for up to a second. A demotion does that afterward.
+        let defers = is_demoting && source_side_on(seen) && snapshot.primary.as_ref() == Some(addr);
+        let first = (defers && seen.settings.writable()).then_some((Action::BlockWrites, "this side is being demoted"));
+        let is_blocked = defers && seen.settings.super_read_only && !seen.settings.offline_mode;
+        let step = fence(seen).filter(|_| !is_blocked).or_else(|| match head {
+            _ if is_demoting => probe_again(snapshot, seen),
             Some(head) if free && head.0 == addr => detach(snapshot, seen),
             Some(head) if free => attach(snapshot, policy, (addr, seen), head),
             _ => None,
-        })?;
-        Some(PlannedAction { server: addr.clone(), action, reason })
+        });
+        let server = addr.clone();
+        first.into_iter().chain(step).map(move |(action, reason)| PlannedAction {
+            server: server.clone(),
+            action,
+            reason,
+        })
     };
-    responding().filter(|(addr, _)| policy.is_instance(addr)).filter_map(plan).collect()
+    responding().filter(|(addr, _)| policy.is_instance(addr)).flat_map(plan).collect()
 }
 
 /// Returns the transactions of a demoted primary, once it is proven to have every confirmed commit.
@@ -203,6 +214,19 @@ mod tests {
             assert_eq!(actions(&mut Cluster::primary_and_replicas(2), &policy), ["p Fence"]);
         }
         assert!(actions(&mut fenced(), &policy_in(Mode::Standby(Some("p".to_owned())))).is_empty());
+    }
+
+    #[test]
+    fn demotion_blocks_the_writes_first_and_turns_semi_sync_off_afterward() {
+        let (mut cluster, demoting) = (Cluster::primary_and_replicas(2), policy_in(Mode::Demoting));
+        cluster.semi_sync(1);
+        assert_eq!(actions(&mut cluster, &demoting), ["p BlockWrites", "p Fence"]);
+        let settings = &mut cluster.server("p").observation.settings;
+        (settings.read_only, settings.super_read_only) = (true, true);
+        assert!(actions(&mut cluster, &demoting).iter().all(|action| action.ends_with("Look")));
+        assert_eq!(actions(&mut cluster, &policy_in(Mode::Standby(Some("p".to_owned())))), ["p Fence"]);
+        cluster.server("p").observation.settings.offline_mode = true;
+        assert_eq!(actions(&mut cluster, &demoting)[0], "p Fence", "a fence that has begun is completed");
     }
 
     #[test]

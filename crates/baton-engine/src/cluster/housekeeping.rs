@@ -23,6 +23,8 @@ const ACTION_TIMEOUT_MS: u64 = 3000;
 const ACTION_RETRY_MS: u64 = 2000;
 /// Minimum time between two receiver restarts on one server, in milliseconds.
 const RESTART_MS: u64 = 30_000;
+/// Time for which a server is fenced instead, after its writes could not be blocked, in milliseconds.
+const BLOCK_RETRY_MS: u64 = 60_000;
 /// Minimum time between two source tests on one server, in milliseconds.
 const SOURCE_TEST_MS: u64 = 5000;
 /// Backoff after stopping a source test, in milliseconds. `CHANGE REPLICATION SOURCE` would block until it has stopped.
@@ -90,6 +92,8 @@ impl Backoff {
             Action::EmptyCommit => (COMMIT_MS, ACTION_RETRY_MS),
             // If a test cannot start, the restart of the receiver takes its place.
             Action::StartSourceTest { .. } => (0, 0),
+            // If the writes cannot be blocked, the fence takes its place.
+            Action::BlockWrites => (0, 0),
             Action::StopSourceTest => (SOURCE_TEST_STOP_MS, ACTION_RETRY_MS),
             // Actions on feeds and scheduled events have their own backoff. Their failure must not delay other actions
             // on the server.
@@ -99,6 +103,7 @@ impl Backoff {
         };
         let repeat_ms = match action {
             Action::RestartReceiver => (RESTART_MS, 0),
+            Action::BlockWrites => (0, BLOCK_RETRY_MS),
             Action::StartSourceTest { .. } => (SOURCE_TEST_MS, SOURCE_TEST_MS),
             Action::AdoptOwnTransactions { .. } => (0, ACTION_RETRY_MS),
             Action::StartFeed { .. } | Action::ReleaseFeed { .. } => (0, WORKLOAD_MS),

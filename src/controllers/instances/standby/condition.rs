@@ -66,12 +66,12 @@ impl Gauge {
         let follows = matches!(side.phase, Phase::Standby | Phase::Promoting);
         self.measure(inputs, follows, status, now);
         let verdict = match (&inputs.cluster.source, side.phase) {
-            (None, _) => {
-                Err(unavailable("the volumes belong to a standby; add spec.standby, and promote it if need be"))
-            }
+            (None, _) => Err(unavailable(
+                "the volumes belong to a standby; add spec.standby, with role Primary to make it writable",
+            )),
             (Some(Source::Import(_)), Phase::Primary) => imported(inputs),
             _ if side.phase != Phase::Primary && is_writable(inputs) => Err(Reason::ChangingSides
-                .because("a server still accepts writes; if that lasts, check the condition Stalled")),
+                .because("a server still accepts writes; if this continues, check the condition Stalled")),
             (Some(_), _) if let Some(problem) = &routes.problem => Err(unavailable(problem)),
             (Some(_), Phase::Copying) => Err(copying(inputs, rollout)),
             (Some(_), Phase::Demoting) => Err(demoting(inputs)),
@@ -196,12 +196,13 @@ impl Gauge {
             }
             () if peer.is_some_and(|peer| peer.term.number == side.term.number && peer.term.holder == side.id) && !side.holds_term() => {
                 Reason::BothStandby.because(format!(
-                    "both sides were primaries, and each has yielded to the other; on the side whose writes are to be kept, \
+                    "both sides were primaries, and both were demoted; on the side whose writes are to be kept, \
                      set role Primary, and {accept}"
                 ))
             }
             () if side.wants_primary => Reason::SourceWritable.because(format!(
-                "the other side is the primary; set role Standby there while it runs, or here if that is intended; if it is lost, {accept}"
+                "the other side is the primary; to change the sides, set role Standby there; to stay a standby, set it here; \
+                 if the other side is lost, {accept}"
             )),
             () if is_idle => Reason::BothStandby.because("neither side accepts writes; set role Primary on one of them"),
             () if report.current_us.is_none() => Reason::Lagging.because("the head is catching up with the source"),
@@ -217,14 +218,21 @@ impl Gauge {
 pub(super) fn undecided(inputs: &Inputs<'_>, routes: &Routes) -> Option<DesiredCondition> {
     inputs.cluster.source.as_ref()?;
     let failure = routes.problem.as_ref().or_else(|| inputs.reports().find_map(|it| it.source_failure.as_ref()))?;
-    let message = format!("the cluster is created when it is known whether the other side has data: {failure}");
+    let message = format!("Baton must know whether the other side has data before it creates this cluster: {failure}");
     Some(DesiredCondition::new(STANDBY_READY, Truth::False, &Reason::SourceUnavailable.to_string(), &message))
 }
 
-/// Checks that the source of a finished import has committed nothing since, as long as it can be read.
+/// Checks that the source of a finished import has committed nothing since. A finding stays when the source is stopped.
 fn imported(inputs: &Inputs<'_>) -> Verdict {
     let report = inputs.head_report().filter(|it| !it.executed.is_empty());
-    let missed = report.and_then(|it| Some(it.source.as_ref()?.gtids.subtract(&it.executed))).unwrap_or_default();
+    let missed = report.and_then(|it| Some(it.source.as_ref()?.gtids.subtract(&it.executed)));
+    let was_primary = inputs.cluster.side().is_some_and(|side| side.phase == Phase::Primary);
+    let before = inputs.cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY);
+    let found = before.filter(|it| was_primary && it.reason == Reason::SourceWritable.to_string());
+    if let (None, Some(found)) = (&missed, found) {
+        return Err(Reason::SourceWritable.because(&found.message));
+    }
+    let missed = missed.unwrap_or_default();
     let first = missed.runs().next().map(|(origin, first, _)| format!("{origin}:{first}"));
     match first {
         None => Ok(("Imported", "the import has ended; remove spec.import".to_owned())),
@@ -268,9 +276,9 @@ fn copying(inputs: &Inputs<'_>, rollout: Option<&RolloutStatus>) -> Obstacle {
 
 fn demoting(inputs: &Inputs<'_>) -> Obstacle {
     match (peer(inputs), inputs.fenced()) {
-        (Err(Obstacle { reason, message }), _) => {
-            reason.because(format!("writes are stopped, but cannot be passed on: {message}; role Primary resumes them"))
-        }
+        (Err(Obstacle { reason, message }), _) => reason.because(format!(
+            "writes are stopped, but the other side cannot take over: {message}; set role Primary to resume them"
+        )),
         (_, Err(why)) => Reason::ChangingSides.because(format!("stopping the writes: {why}")),
         (_, Ok(_)) => Reason::ChangingSides.because("stopping the writes"),
     }
@@ -282,7 +290,7 @@ fn peer<'a>(inputs: &Inputs<'a>) -> Result<&'a Side, Obstacle> {
         let failure =
             inputs.head_report().into_iter().chain(inputs.reports()).find_map(|it| it.source_failure.as_deref());
         let outdated =
-            "no instance has read the other side; if the pods predate spec.standby, delete that of a replica";
+            "no instance has read the other side; if the pods are older than spec.standby, delete the pod of a replica";
         return Err(unavailable(failure.unwrap_or(outdated)));
     };
     if !inputs.is_related(source) {

@@ -41,6 +41,7 @@ pub(in super::super) async fn run(manager: &Manager) -> Infallible {
             pause(&mut orders, Duration::from_secs(1)).await;
             continue;
         };
+        let running = manager.standby.comparison.lock().await;
         let result = tokio::select! {
             result = Box::pin(compare(manager, import, login)) => result,
             _ = orders.wait_for(|new| new.as_ref().is_none_or(|new| !follows(new) || new.import != order.import)) => continue,
@@ -52,7 +53,10 @@ pub(in super::super) async fn run(manager: &Manager) -> Infallible {
                 found.warning().into_iter().for_each(|warning| manager.notice("ImportWarning", warning));
                 report(manager, |it| it.compared = Some(describe(&found)));
             }
-            Err(_) => sleep(RETRY).await,
+            Err(_) => {
+                drop(running);
+                sleep(RETRY).await;
+            }
         }
     }
 }

@@ -2,15 +2,18 @@
 
 use crate::dialect::{identifier, quote};
 
-/// Selects `read_only`, `offline_mode`, and whether the server replicates, has a channel and has a connected replica.
-/// The head of a standby is no such replica, because it cannot take over in a switchover.
+/// Selects `read_only`, `offline_mode`, and whether the server replicates and has a channel.
 pub const ROLE: &str = "SELECT @@global.read_only, @@global.offline_mode, \
     EXISTS (SELECT 1 FROM performance_schema.replication_connection_status c \
     JOIN performance_schema.replication_applier_status a USING (CHANNEL_NAME) \
     WHERE c.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON'), \
     EXISTS (SELECT 1 FROM performance_schema.replication_connection_configuration \
-    WHERE CHANNEL_NAME NOT IN ('baton_source_test', 'baton_standby')), \
-    EXISTS (SELECT 1 FROM performance_schema.threads JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
+    WHERE CHANNEL_NAME NOT IN ('baton_source_test', 'baton_standby'))";
+
+/// Selects whether a replica is connected. The archiver does not count, because it sets no `@replica_uuid`. Neither does
+/// the head of a standby, which cannot take over in a switchover.
+pub const HAS_REPLICAS: &str = "SELECT EXISTS (SELECT 1 FROM performance_schema.threads \
+    JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
     WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND VARIABLE_NAME IN ('slave_uuid', 'replica_uuid') \
     AND PROCESSLIST_ID NOT IN (SELECT PROCESSLIST_ID FROM performance_schema.session_connect_attrs \
     WHERE ATTR_NAME = '_client_replication_channel_name' AND ATTR_VALUE = 'baton_standby'))";
