@@ -15,7 +15,7 @@ use super::{
 use crate::fixture::{Cluster, MYSQL_8_4, sites::Located};
 
 /// Number of changes of sides on each route. It is even, so that the east ends as the primary.
-const CHANGES: usize = 4;
+const CHANGES: usize = 10;
 
 fn spec() -> Value {
     json!({ "instances": { "count": 3, "image": MYSQL_8_4, "storage": { "size": "2Gi" } } })
