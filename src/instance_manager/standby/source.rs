@@ -37,6 +37,8 @@ use crate::{
 
 /// Time for one reading. A promotion after a disaster and the start of a former primary wait for it.
 const TIMEOUT_MS: u64 = 4000;
+/// Time for one step of a reading. It is longer, so that a silent source always gives the same message.
+pub(super) const STEP_MS: u64 = 2 * TIMEOUT_MS;
 /// Time for which a route must fail before a promotion that accepts a loss goes on without it.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 /// Interval at which the source's history is searched again, because a recreated source has a new one.
@@ -197,7 +199,7 @@ async fn read_server(
         None => {
             let (address, options) = Server(login.clone()).login().map_err(failed)?;
             let hints = ConnectionHints::default();
-            let connect = Session::connect(&address, &options, &hints, "baton/standby", TIMEOUT_MS);
+            let connect = Session::connect(&address, &options, &hints, "baton/standby", STEP_MS);
             Box::pin(connect).await.map_err(|error| failed(error.to_string()))?
         }
     };
@@ -218,7 +220,7 @@ async fn read_server(
 /// Returns the transactions of the other side's server, and the side's state.
 async fn read_side(session: &mut Session) -> Result<(Offer, Option<Side>), String> {
     let mut rows =
-        async |text| session.text_rows("a query on the source", text, TIMEOUT_MS).await.map_err(|it| it.to_string());
+        async |text| session.text_rows("a query on the source", text, STEP_MS).await.map_err(|it| it.to_string());
     let side = Signal::parse(&rows(SIGNAL).await?).map(|signal| signal.side);
     let [uuid, stalled] = local::first(rows(SOURCE_STALLED).await?).map_err(|error| error.message)?;
     let sets = local::first(rows(SOURCE).await?).map_err(|error| error.message)?;

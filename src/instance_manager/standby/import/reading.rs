@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::Instant;
 
+use super::super::source::STEP_MS;
 use crate::{
     backup::standby::event_hash,
     core::model::gtid::GtidSet,
@@ -13,7 +14,6 @@ use crate::{
     },
 };
 
-const QUERY_MS: u64 = 4000;
 /// Time for which a source with `read_only` but without `super_read_only` must commit nothing. An application with
 /// `SUPER` can still write to it.
 const STILL: Duration = Duration::from_secs(1);
@@ -61,5 +61,5 @@ impl Reader {
 }
 
 async fn rows(session: &mut Session, text: &str) -> Result<Vec<Vec<String>>, String> {
-    session.text_rows("a query on the source", text, QUERY_MS).await.map_err(|error| error.to_string())
+    session.text_rows("a query on the source", text, STEP_MS).await.map_err(|error| error.to_string())
 }
