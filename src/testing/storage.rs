@@ -2,7 +2,7 @@
 
 use std::{
     fs, io,
-    net::{Ipv4Addr, TcpListener},
+    net::Ipv4Addr,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -13,7 +13,7 @@ use super::{
     folder::Folder,
     process::{Process, run},
     servers::FixtureError,
-    topology::eventually,
+    topology::{eventually, free_port},
 };
 
 /// Access key ID that the store accepts.
@@ -50,7 +50,7 @@ impl Storage {
         fs::create_dir(path("buckets"))?;
         fs::create_dir(path("metadata"))?;
         certify(ip, &path("key.pem"), &path("cert.pem"))?;
-        let port = TcpListener::bind((ip, 0))?.local_addr()?.port();
+        let port = free_port()?.port();
         let listen = format!("{ip}:{port}");
         let (key, certificate, metadata, buckets) =
             (path("key.pem"), path("cert.pem"), path("metadata"), path("buckets"));

@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use baton::{
-    core::model::{
-        id::ServerAddr,
-        observation::{FailureKind, ProbeResult},
-    },
+    core::model::observation::{FailureKind, ProbeResult},
     mysql::options::Options,
     testing::{
         folder::Folder,
         series::Series,
         servers::{Account, Server},
+        topology::free_port,
     },
 };
 
@@ -19,14 +17,13 @@ use mysql_async::prelude::Queryable;
 
 use super::{
     probes::{Watched, pace},
-    setup::{account, free_port, options},
+    setup::{account, options},
 };
 
 async fn saturated(series: Series, options_of: impl Fn(u16) -> Vec<String>, grant: &str) {
     let folder = Folder::new().unwrap();
-    let addr = ServerAddr::new("127.0.0.1", free_port()).unwrap();
-    let mut server = Server::prepare(series, 1, addr, folder.path(), None).unwrap();
-    server.add_options(options_of(free_port()));
+    let mut server = Server::prepare(series, 1, free_port().unwrap(), folder.path(), None).unwrap();
+    server.add_options(options_of(free_port().unwrap().port()));
     server.start().unwrap();
     server.ready().await.unwrap();
     server.query("CREATE USER 'plain'@'%' IDENTIFIED BY 'plain'").await.unwrap();

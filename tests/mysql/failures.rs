@@ -15,7 +15,7 @@ use baton::{
     on_series,
     testing::{
         series::Series,
-        topology::{Options, Topology},
+        topology::{Options, Topology, free_port},
     },
 };
 use tokio::{
@@ -53,8 +53,7 @@ async fn listener(greeting: &'static [u8]) -> ServerAddr {
 
 #[tokio::test]
 async fn endpoints_without_mysql_are_classified() {
-    let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
-    assert_eq!(kind(options(), &ServerAddr::new("127.0.0.1", free).unwrap()).await, FailureKind::Refused);
+    assert_eq!(kind(options(), &free_port().unwrap()).await, FailureKind::Refused);
     assert_eq!(kind(options(), &listener(b"").await).await, FailureKind::Silent);
     assert_eq!(kind(options(), &listener(b"HTTP/1.1 400 Bad Request\r\n\r\n").await).await, FailureKind::NotMysql);
     assert_eq!(kind(options(), &listener(b"SSH-2.0-OpenSSH_9.2\r\n").await).await, FailureKind::NotMysql);

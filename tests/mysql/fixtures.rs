@@ -10,7 +10,7 @@ use baton::{
         process::Process,
         series::Series,
         servers::{Account, Server},
-        topology::{Options, Place, Topology, channel, eventually},
+        topology::{Options, Place, Topology, channel, eventually, free_port},
         trial::{Fault, Trial},
         writers::{Config, Writers, check},
     },
@@ -197,7 +197,7 @@ async fn http(port: u16, method: &str, path: &str, body: &str) -> (String, Strin
 #[tokio::test]
 async fn writers_http_api_responds_while_writing() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 0)).await.unwrap();
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = free_port().unwrap().port();
     let address = topology.servers[0].addr().to_string();
     let args = ["serve", "--addresses", &address, "--listen", &format!("127.0.0.1:{port}")].map(str::to_owned);
     let null = std::path::Path::new("/dev/null");

@@ -62,8 +62,3 @@ impl Acts {
         self.try_act(addr, action).await.unwrap_or_else(|error| panic!("{name}: {error}"))
     }
 }
-
-/// Returns a loopback port that was free at the time of the call.
-pub(crate) fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}

@@ -11,7 +11,6 @@ use std::{
 use baton::{
     core::model::{
         action::Action,
-        id::ServerAddr,
         observation::{Commits, ProbeResult},
     },
     engine::ports::Servers,
@@ -21,7 +20,7 @@ use baton::{
         disk::{Disk, Frozen},
         series::Series,
         servers::{Account, Server},
-        topology::eventually,
+        topology::{eventually, free_port},
     },
 };
 use mysql_async::prelude::Queryable;
@@ -29,17 +28,16 @@ use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 use super::{
     probes::{Watched, pace},
-    setup::{clock, free_port, options},
+    setup::{clock, options},
 };
 
 /// Starts a writable server on a dedicated disk.
-async fn server(series: Series, disk: &Disk, port: u16) -> Server {
-    server_with(series, disk, port, &[]).await
+async fn server(series: Series, disk: &Disk) -> Server {
+    server_with(series, disk, &[]).await
 }
 
-async fn server_with(series: Series, disk: &Disk, port: u16, options: &[&str]) -> Server {
-    let addr = ServerAddr::new("127.0.0.1", port).unwrap();
-    let mut server = Server::prepare(series, 1, addr, disk.path(), None).unwrap();
+async fn server_with(series: Series, disk: &Disk, options: &[&str]) -> Server {
+    let mut server = Server::prepare(series, 1, free_port().unwrap(), disk.path(), None).unwrap();
     server.add_options(options.iter().map(ToString::to_string));
     server.start().unwrap();
     server.ready().await.unwrap();
@@ -72,7 +70,7 @@ fn hang(look: &ProbeResult) -> bool {
 /// hanging commit is never confirmed, even after the disk recovers.
 async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     let disk = Disk::new(400).unwrap();
-    let server = server(series, &disk, free_port()).await;
+    let server = server(series, &disk).await;
     let (acknowledged, writing) = writer(&server).await;
     let mut watched = Watched::start(server.addr(), options(), pace(100));
     eventually("the client has committed rows", Duration::from_secs(120), async || {
@@ -136,7 +134,7 @@ on_series! {
 #[tokio::test]
 async fn a_canary_shows_a_stall_without_clients() {
     let disk = Disk::new(400).unwrap();
-    let server = server(Series::Mysql97, &disk, free_port()).await;
+    let server = server(Series::Mysql97, &disk).await;
     let first = writing_canary(&server).await;
     let beats = async || {
         let beat = server.value("SELECT beat FROM baton.canary").await.unwrap_or_default();
@@ -215,7 +213,7 @@ async fn freeze_in_a_page_write(disk: &Disk, server: &Server) -> (Frozen, JoinHa
 async fn stall_before_the_commit_is_shown(series: Series, performance_schema: &str) {
     let disk = Disk::new(400).unwrap();
     let settings = ["--innodb-adaptive-flushing=OFF", &format!("--performance-schema={performance_schema}")];
-    let server = server_with(series, &disk, free_port(), &settings).await;
+    let server = server_with(series, &disk, &settings).await;
     // The first probe of a server reads its data dictionary, which needs the disk.
     drop(Watched::start(server.addr(), options(), pace(100)).until(|look| commits(look).is_some()).await);
     let (frozen, canary) = freeze_in_a_page_write(&disk, &server).await;
@@ -239,7 +237,7 @@ async fn a_canary_shows_a_stall_before_its_commit_in_the_process_list() {
 
 async fn a_lock_on_the_canary_row_is_no_stall(series: Series) {
     let disk = Disk::new(400).unwrap();
-    let server = server(series, &disk, free_port()).await;
+    let server = server(series, &disk).await;
     let canary = writing_canary(&server).await;
     let mut holder = server.connect(Account::Baton).await.unwrap();
     holder.query_drop("BEGIN; SELECT * FROM baton.canary FOR UPDATE").await.unwrap();

@@ -115,8 +115,7 @@ async fn undelivered_traces_are_counted_as_lost() {
     let (collector, settings_of_refuser) = Collector::start(&[Some(StatusCode::BAD_REQUEST)]).await;
     assert_eq!(lost_counts(settings_of_refuser, 1).await.1, "1");
     assert_eq!(collector.received.lock().unwrap().len(), 1, "a rejected trace is not retried");
-    // The listener is dropped immediately, so nothing listens on this port.
-    let address = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().to_string();
+    let address = crate::testing::topology::free_port().unwrap().to_string();
     let away = Settings { timeout: Duration::from_millis(10), ..settings(&address) };
     assert_eq!(lost_counts(away, 1).await.1, "1");
     assert_eq!(
