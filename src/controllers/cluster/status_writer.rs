@@ -158,7 +158,7 @@ impl StatusWriter {
                 sleep(DEBOUNCE).await;
                 continue;
             };
-            held_since = hold_duration(&wanted, written.as_ref()).map(|_| held_since.unwrap_or_else(Instant::now));
+            held_since = hold_duration(&wanted).map(|_| held_since.unwrap_or_else(Instant::now));
             let until = self.earliest(&wanted, written.as_ref(), last, held_since);
             if Instant::now() < until {
                 permit = None;
@@ -214,7 +214,7 @@ impl StatusWriter {
             (true, true) => RECOVERY_URGENT_PACE,
             (true, false) => RECOVERY_PACE,
         };
-        let held = held_since.zip(hold_duration(wanted, written)).map(|(held_since, duration)| held_since + duration);
+        let held = held_since.zip(hold_duration(wanted)).map(|(held_since, duration)| held_since + duration);
         let paced = last.map(|last| last + pace);
         paced.max(held).unwrap_or_else(Instant::now)
     }
@@ -254,12 +254,9 @@ impl StatusWriter {
 }
 
 /// Returns how long to hold back `wanted`, so that the write does not conflict with a failover's write to the same
-/// object. The promotion of a standby starts a recovery too.
-fn hold_duration(wanted: &StatusInput, written: Option<&StatusInput>) -> Option<Duration> {
-    let was_standby = written.and_then(|it| it.view.as_ref()).is_some_and(|view| view.is_standby());
-    let is_closed = wanted.view.as_ref().is_some_and(|view| !view.is_standby() && view.writable.value != Some(true));
-    let may_recover = wanted.primary_unreachable() || was_standby && is_closed;
-    if wanted.is_recovering() { Some(RECOVERY_HOLD) } else { may_recover.then_some(UNREACHABLE_HOLD) }
+/// object.
+fn hold_duration(wanted: &StatusInput) -> Option<Duration> {
+    if wanted.is_recovering() { Some(RECOVERY_HOLD) } else { wanted.primary_unreachable().then_some(UNREACHABLE_HOLD) }
 }
 
 // Former names, kept so that programs written for earlier releases still compile.

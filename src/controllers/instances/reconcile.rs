@@ -44,7 +44,6 @@ use crate::{
             state::State,
         },
         model::id::ClusterKey,
-        standby::topology::Mode,
     },
     k8s::{
         cache::get_with_spec,
@@ -246,7 +245,7 @@ impl InstanceController {
             now,
         }
         .state();
-        if self.holds_back(&cluster, view) {
+        if self.holds_back(view) {
             return Ok(BUSY);
         }
         standby::planner::adapt(&cluster, view, &mut state);
@@ -400,10 +399,9 @@ impl InstanceController {
         Ok(Some(EngineView::new(state, &mut self.marks)))
     }
 
-    /// Checks whether to skip this reconciliation, because a recovery may be starting. See `RECOVERY_HOLD`.
-    fn holds_back(&mut self, cluster: &Cluster, view: Option<&EngineView>) -> bool {
-        let is_promoted = matches!(standby::stored::mode(&cluster.status), Some(Mode::Opening(_)));
-        let disturbed = is_promoted || view.is_some_and(|view| view.is_recovering() || view.primary().is_none());
+    /// Checks whether to skip this reconciliation, because a failover may be starting. See `RECOVERY_HOLD`.
+    fn holds_back(&mut self, view: Option<&EngineView>) -> bool {
+        let disturbed = view.is_some_and(|view| view.is_recovering() || view.primary().is_none());
         self.disturbed_since = disturbed.then(|| self.disturbed_since.unwrap_or_else(Instant::now));
         self.disturbed_since.is_some_and(|since| since.elapsed() < RECOVERY_HOLD)
     }
