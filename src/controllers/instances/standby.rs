@@ -159,7 +159,10 @@ impl StandbyController {
         {
             let event = SideChanged { cluster: &cluster.key, before, side };
             event.emit(&shared.metrics);
-            event.kubernetes().iter().for_each(|event| shared.events.cluster(&cluster.key, &cluster.uid, event));
+            let version = cluster.object.metadata.resource_version.as_deref();
+            for event in event.kubernetes() {
+                shared.events.cluster_at(&cluster.key, &cluster.uid, version, &event);
+            }
         }
         let problem = cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY && it.status == "False");
         let (problem, gauge) = (problem.map(|it| it.reason.as_str()), &self.gauge);

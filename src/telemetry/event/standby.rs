@@ -55,7 +55,6 @@ impl Event for SideChanged<'_> {
             _ => (EventType::Normal, "SideChanged"),
         };
         let note = format!("this side was {before:?}, and is {phase:?} in term {}", term.number);
-        // Events with the same action would be merged, and keep the first note.
-        vec![KubernetesEvent::new(kind, reason, &format!("Enter{phase:?}InTerm{}", term.number), &note)]
+        vec![KubernetesEvent::new(kind, reason, "ChangeSides", &note)]
     }
 }
