@@ -120,12 +120,17 @@ pub(super) async fn remove_stopped(manager: &Manager, import: Option<&Import>) -
     remove(manager).await?;
     let Some([number, message, gtid, _]) = row else { return Ok(None) };
     let failed = gtid.parse::<GtidSet>().ok().filter(|set| !set.is_empty());
-    if let Some((set, _)) = failed.zip(import).filter(|(set, import)| import::skips(manager, import, set, &message)) {
-        manager.connect().await?.execute(&errant::empty(&set)).await?;
+    let failed = failed.as_ref().zip(import);
+    if let Some((set, _)) = failed.filter(|(set, import)| import::skips(manager, import, set, &message)) {
+        manager.connect().await?.execute(&errant::empty(set)).await?;
         tracing::info!(gtid, error = number, "skipped a transaction of the source");
         return Ok(None);
     }
     let fix = match import {
+        Some(_) if failed.is_some_and(|(set, import)| import.skip_gtids.contains(set)) => {
+            "the comparison began before it failed; remove it from spec.import.skipGtids and add it again, to skip it \
+             and compare again"
+        }
         Some(_) => "add it to spec.import.skipGtids to go on without it",
         None => "check that this cluster has the source's options and enough space",
     };

@@ -79,7 +79,10 @@ impl Gauge {
             (Some(spec), _) => self.of_standby(inputs, spec, &side, status),
         };
         self.show(inputs, &side, status, now);
-        if inputs.state.spec.stopped {
+        let has_finding = inputs.cluster.source.as_ref().is_some_and(Source::is_import)
+            && side.phase == Phase::Primary
+            && verdict.is_err();
+        if inputs.state.spec.stopped && !has_finding {
             let message = "the instances are stopped, so this side neither follows nor changes its role";
             return DesiredCondition::new(STANDBY_READY, Truth::Unknown, STOPPED, message);
         }
@@ -222,7 +225,8 @@ pub(super) fn undecided(inputs: &Inputs<'_>, routes: &Routes) -> Option<DesiredC
     Some(DesiredCondition::new(STANDBY_READY, Truth::False, &Reason::SourceUnavailable.to_string(), &message))
 }
 
-/// Checks that the source of a finished import has committed nothing since. A finding stays when the source is stopped.
+/// Checks that the source of a finished import has committed nothing since. A finding stays when the source or
+/// this cluster is stopped.
 fn imported(inputs: &Inputs<'_>) -> Verdict {
     let report = inputs.head_report().filter(|it| !it.executed.is_empty());
     let missed = report.and_then(|it| Some(it.source.as_ref()?.gtids.subtract(&it.executed)));
