@@ -102,12 +102,17 @@ stage_build() {
 }
 
 stage_sources() {
-  local status=0
+  local status=0 tests
+  compile
+  dev/lint.sh clippy || status=1
+  # The remaining checks use one core at a time, so the tests run beside them.
+  nextest "$pure" --test-threads "$(nproc)" --status-level fail &
+  tests=$!
   dev/lint.sh || status=1
   dev/gitops.sh || status=1
   # nextest does not run the examples in the documentation.
   cargo test --quiet --workspace --features testing --doc || status=1
-  nextest "$pure" --test-threads "$(nproc)" --status-level fail || status=1
+  wait "$tests" || status=1
   return "$status"
 }
 
