@@ -70,7 +70,7 @@ struct Stored {
 pub(super) fn load(volume: Volume<'_>) -> io::Result<Report> {
     let stored: Option<Stored> = files::read_json(&volume.standby())?;
     let (stored, executed) = stored.map(|it| (it.side, it.gtids)).unzip();
-    Ok(Report { stored, executed: executed.unwrap_or_default(), ..Report::default() })
+    Ok(Report { stored, executed: executed.unwrap_or_default(), may_commit: true, ..Report::default() })
 }
 
 /// Reads or changes the standby's part of the report.

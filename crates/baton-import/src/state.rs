@@ -41,7 +41,8 @@ pub async fn state(session: &mut Session) -> Result<State> {
         executed: sets.gtids(0)?,
         purged: sets.gtids(1)?,
         read_only: flags.number(0) == 1,
-        super_read_only: flags.number(1) == 1,
+        // While `SET GLOBAL super_read_only` waits for its first lock, only this variable is on, and commits go on.
+        super_read_only: flags.number(0) == 1 && flags.number(1) == 1,
         committing: !owned.bytes(0).is_empty(),
     })
 }

@@ -397,9 +397,11 @@ impl ProbeResult {
         let format = row.text(&["binlog_format"]).unwrap_or_default().to_ascii_uppercase();
         let mode = row.text(&["gtid_mode"]).unwrap_or_default().to_ascii_uppercase();
         let flag = |name: &str| row.flag(&[name]).unwrap_or(false);
+        let read_only = row.text(&["read_only"]).is_some_and(|value| is_read_only(&value));
         Settings {
-            read_only: row.text(&["read_only"]).is_some_and(|value| is_read_only(&value)),
-            super_read_only: flag("super_read_only"),
+            read_only,
+            // While `SET GLOBAL super_read_only` waits for its first lock, only this variable is on, and commits go on (M4).
+            super_read_only: read_only && flag("super_read_only"),
             offline_mode: flag("offline_mode"),
             log_bin: flag("log_bin"),
             log_replica_updates: flag("log_replica_updates"),

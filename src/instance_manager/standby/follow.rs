@@ -31,7 +31,7 @@ use crate::{
     },
 };
 
-/// Time between two rounds on the head, during its promotion, and on the other servers.
+/// Time between two rounds on the head, during a change of sides, and on the other servers.
 const INTERVALS: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(25), Duration::from_secs(2)];
 /// Time before a failed step is repeated: usually, and during a promotion.
 const RETRY: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(1)];
@@ -100,16 +100,21 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
             report(manager, |it| (it.obstacle, it.finished) = (obstacle.or(it.obstacle.take()), false));
             pause(&mut orders, Duration::from_secs(1)).await;
         }
-        let index = if follows(&order) { usize::from(phase(&order) == Some(Phase::Promoting)) } else { 2 };
+        let index = match phase(&order).filter(|_| order.is_head) {
+            Some(Phase::Standby) => 0,
+            Some(Phase::Promoting | Phase::Demoting) => 1,
+            _ => 2,
+        };
         pause(&mut orders, INTERVALS[index]).await;
     }
 }
 
 impl Follower {
     async fn round(&mut self, manager: &Manager, order: &Order) -> Result<(), SqlError> {
+        let may_commit = phase(order) != Some(Phase::Demoting) || local::may_commit(manager).await?;
         let (state, [is_free, executed]) = (State::read(manager).await?, first(manager.query(LOCAL).await?)?);
         let executed: GtidSet = executed.parse().map_err(|error| SqlError::other(format!("{error}")))?;
-        report(manager, |it| it.executed = executed.clone());
+        report(manager, |it| (it.executed, it.may_commit) = (executed.clone(), may_commit));
         if phase(order) == Some(Phase::Standby) {
             let failure = local::keep_accounts(manager, &order.accounts).await.err();
             manager.warn("standby accounts", failure.filter(|error| error.code.is_some()).map(|error| error.message));

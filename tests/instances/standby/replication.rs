@@ -12,7 +12,7 @@ use crate::{
     fixture::{
         condition, ensure, holds, items,
         sites::{EAST, Link, Located, NODE, WEST},
-        small_spec, text, until,
+        small_spec, stays, text, until,
     },
 };
 
@@ -78,10 +78,24 @@ fn standby_replicates_and_the_repository_closes_a_gap() {
     set_role(west, "Primary");
     pair.change_sides(east, west, || set_role(east, "Standby"));
     set_role(east, "Primary");
-    pair.change_sides(west, east, || set_role(west, "Standby"));
+    pair.change_sides(west, east, || demote_with_a_prepared_transaction(west));
+    assert_eq!(east.sql(&east.primary(), "SELECT id FROM xa.t"), "1");
 
     survives_crashes_during_a_change(&pair, &links);
     closes_a_gap(&pair, &links);
+}
+
+fn demote_with_a_prepared_transaction(side: &Located) {
+    let primary = side.primary();
+    side.sql(
+        &primary,
+        "CREATE DATABASE xa; CREATE TABLE xa.t (id INT PRIMARY KEY); \
+         XA START 'x'; INSERT INTO xa.t VALUES (1); XA END 'x'; XA PREPARE 'x'",
+    );
+    set_role(side, "Standby");
+    side.wait("the advice", |it| text(&condition(it, READY)["message"]).contains("XA RECOVER"));
+    stays(|| assert_eq!(standby(side)["phase"], "Demoting"));
+    side.sql(&primary, "XA COMMIT 'x'");
 }
 
 fn create(pair: &Pair, links: &Links) {

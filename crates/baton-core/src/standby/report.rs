@@ -23,6 +23,8 @@ pub struct Report {
     pub source_failure: Option<String>,
     /// The server's `gtid_executed`.
     pub executed: GtidSet,
+    /// Whether the server of a side that is being demoted can still add to `executed`, as an XA transaction does (M15).
+    pub may_commit: bool,
     /// Time up to which the server has all commits of the source, in microseconds since the Unix epoch.
     pub current_us: Option<i64>,
     /// The route by which the server receives.

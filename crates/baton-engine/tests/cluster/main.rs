@@ -24,9 +24,10 @@ use baton_core::{
         action::Action,
         id::{ClusterKey, Epoch, ServerAddr},
         observation::{Commits, FailureKind, Receiver, ThreadError},
-        policy::Mode,
+        policy::{InstanceRole, Mode},
         time::Mono,
     },
+    standby::topology,
     testing::{
         record::recovery,
         snapshot::{self, addr, policy},
@@ -391,4 +392,19 @@ async fn probed_servers(follow: bool) -> Vec<ServerAddr> {
 async fn previously_discovered_servers_are_probed_from_startup() {
     assert_eq!(probed_servers(true).await, ["p", "r1", "r2"].map(addr));
     assert_eq!(probed_servers(false).await, [addr("p")], "without discovery, only the servers in the spec are probed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn demotion_fences_a_primary_whose_writes_cannot_be_blocked() {
+    let mut servers = snapshot::Cluster::primary_and_replicas(2);
+    servers.semi_sync(1);
+    let mut task = Task::start_with(servers, "p", History::default(), |desired| {
+        desired.policy.instances.standby = Some(topology::Mode::Demoting);
+        desired.policy.servers.values_mut().for_each(|facts| facts.instance = Some(InstanceRole::Member));
+    });
+    task.look(50).await;
+    let on_primary = task.acts().into_iter().filter(|(server, ..)| *server == addr("p"));
+    let actions = Vec::from_iter(on_primary.map(|(_, action, _)| action));
+    assert!(actions.starts_with(&[Action::BlockWrites, Action::Fence]), "{actions:?}");
+    assert!(!actions[1..].contains(&Action::BlockWrites), "{actions:?}");
 }

@@ -146,7 +146,15 @@ impl<'a> Inputs<'a> {
         let last = self.cluster.status.last_failover.as_ref();
         let view = self.settled_view().filter(|_| last.is_none_or(is_finished));
         let state = &view.ok_or("a recovery is running, or the servers have not been probed")?.state;
-        topology::final_set(&state.snapshot, &state.policy)
+        let all = topology::final_set(&state.snapshot, &state.policy)?;
+        let manager = self.head().and_then(|it| it.report.as_ref()).ok_or("the primary's manager does not respond")?;
+        // The manager of an earlier release reports nothing.
+        match manager.standby.as_ref().is_none_or(|it| !it.may_commit && it.executed == all) {
+            true => Ok(all),
+            false => Err("checking that no XA transaction is open; if that lasts, list them with XA RECOVER on the \
+                          primary, and commit them or roll them back"
+                .to_owned()),
+        }
     }
 
     /// Returns the transactions of a head that can be made writable, or the reason why the promotion waits.

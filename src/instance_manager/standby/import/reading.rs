@@ -45,7 +45,7 @@ impl Reader {
         // The channels are checked first: what they applied before their removal is then in the position.
         let replicates = rows(session, SOURCE_REPLICATES).await?.concat() == ["1"];
         let state = baton_import::state(session).await.map_err(|error| error.message)?;
-        let is_stopped = (state.read_only || state.super_read_only) && !state.committing && !replicates;
+        let is_stopped = state.read_only && !state.committing && !replicates;
         let before = self.still.take().filter(|(gtids, _)| *gtids == state.executed);
         if self.events_at.is_none_or(|at| at.elapsed() >= EVENTS) || is_stopped && before.is_none() {
             let listed = rows(session, events::LIST).await?;

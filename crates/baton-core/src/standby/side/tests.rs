@@ -167,3 +167,14 @@ fn primary_that_has_forgotten_its_term_stays_one_only_if_it_has_the_transactions
         assert_eq!((b.side.phase, b.side.term.number), (phase, 2));
     }
 }
+
+#[test]
+fn two_primaries_that_are_demoted_at_once_need_an_accepted_loss() {
+    let sites = ["a", "b"].map(|id| Site { wants_primary: false, ..site(id, true) });
+    let [a, b] = settle(settle(sites, false), true);
+    assert_eq!([a.side.phase, b.side.phase], [Phase::Standby; 2]);
+    let [a, b] = settle([Site { wants_primary: true, ..a }, b], true);
+    assert_eq!([a.side.phase, b.side.phase], [Phase::Standby; 2]);
+    let accepted_loss = Some(a.side.term.number);
+    assert_eq!(phases(&settle([Site { accepted_loss, ..a }, b], true)), [Phase::Primary, Phase::Standby]);
+}

@@ -37,6 +37,16 @@ pub const SOURCE_REPLICATES: &str =
 pub const LOCAL: &str = "SELECT @@global.read_only AND NOT EXISTS (SELECT 1 FROM \
     performance_schema.replication_connection_configuration WHERE CHANNEL_NAME = ''), @@global.gtid_executed";
 
+/// Statements that all return no row, in this order, once a server can commit nothing more (M15). They find a writable
+/// server, XA transactions that are open or prepared, and a commit that is not yet in `gtid_executed`.
+pub const MAY_COMMIT: [&str; 4] = [
+    "SELECT 1 FROM DUAL WHERE NOT (@@global.read_only AND @@global.super_read_only)",
+    "SELECT 1 FROM performance_schema.events_transactions_current \
+    WHERE STATE = 'ACTIVE' AND XA_STATE IN ('ACTIVE', 'IDLE') LIMIT 1",
+    super::offline::PREPARED,
+    "SELECT 1 FROM DUAL WHERE @@global.gtid_owned <> ''",
+];
+
 /// Selects the states of the channel's receiver and applier, the receiver's error, the received transactions, the
 /// transaction that is arriving, and the source's UUID. Returns no row if the channel does not exist.
 pub const STATE: &str = "SELECT c.SERVICE_STATE, a.SERVICE_STATE, c.LAST_ERROR_NUMBER, c.LAST_ERROR_MESSAGE, \
