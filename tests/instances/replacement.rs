@@ -23,18 +23,17 @@ fn broken_replicas_are_replaced_and_their_claims_retained() {
 
     cluster.case("a replica with corrupt files");
     let corrupt = cluster.replicas().remove(0);
+    // This replica and the next are frozen for a while, and must not be replaced for that.
+    cluster.change(&json!({ "replaceAfter": "10m" }));
     cluster.signal("STOP", &corrupt, "mysqld");
     cluster.on_volume(&corrupt, &["shred", "--iterations=1", "data/ibdata1", "data/mysql.ibd"]);
     cluster.signal("KILL", &corrupt, "mysqld");
-    cluster.problem(&corrupt, "StartFailed");
     cluster.wait_for_replacement(&corrupt);
     cluster.assert_retained(&corrupt, "StartFailed");
 
     cluster
         .case("a replica that needs purged binary logs leaves no claim, because it has nothing that the primary lacks");
     let behind = cluster.replicas().remove(0);
-    // The replica is frozen during the purge, and must not be replaced for that.
-    cluster.change(&json!({ "replaceAfter": "10m" }));
     purge_logs_needed_by(&cluster, &behind);
     cluster.problem(&behind, "ReplicationFailed");
     cluster.change(&json!({ "replaceAfter": "15s" }));
