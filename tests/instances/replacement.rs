@@ -25,9 +25,13 @@ fn broken_replicas_are_replaced_and_their_claims_retained() {
     let corrupt = cluster.replicas().remove(0);
     // This replica and the next are frozen for a while, and must not be replaced for that.
     cluster.change(&json!({ "replaceAfter": "10m" }));
+    // Otherwise the replacement can begin before the status has shown the cause.
+    cluster.patch(&json!({ "paused": true }));
     cluster.signal("STOP", &corrupt, "mysqld");
     cluster.on_volume(&corrupt, &["shred", "--iterations=1", "data/ibdata1", "data/mysql.ibd"]);
     cluster.signal("KILL", &corrupt, "mysqld");
+    cluster.problem(&corrupt, "StartFailed");
+    cluster.patch(&json!({ "paused": false }));
     cluster.wait_for_replacement(&corrupt);
     cluster.assert_retained(&corrupt, "StartFailed");
 
