@@ -23,6 +23,7 @@ mod hung;
 mod import;
 mod installations;
 mod instance;
+mod last_commits;
 mod limits;
 mod long_binlog;
 mod network;

@@ -15,7 +15,7 @@ use baton::{
         observation::FailureKind,
     },
     mysql::{
-        dialect::{instance::standby::MAY_COMMIT, promotion::epoch_sessions},
+        dialect::promotion::epoch_sessions,
         session::{ConnectionHints, Session},
     },
     on_series,
@@ -276,34 +276,6 @@ async fn server_that_waits_to_become_read_only_is_reported_as_writable() {
     set.unwrap();
     assert!(settings.writable() && !settings.super_read_only, "{settings:?}");
     assert!(acts.act(server.addr(), Action::Look).await.settings.super_read_only);
-}
-
-/// `super_read_only` does not stop the two phases of an XA transaction (M15).
-#[tokio::test]
-async fn open_xa_transaction_is_found_until_it_has_committed() {
-    let topology = Topology::start(&Options::new(Series::Mysql84, 0)).await.unwrap();
-    let server = &topology.servers[0];
-    let first_finding = async || {
-        for (index, query) in MAY_COMMIT.iter().enumerate() {
-            if !server.query(query).await.unwrap().is_empty() {
-                return Some(index);
-            }
-        }
-        None
-    };
-    server.query("CREATE TABLE app.t (id INT PRIMARY KEY)").await.unwrap();
-    let (mut xa, mut plain) =
-        (server.connect(Account::App).await.unwrap(), server.connect(Account::App).await.unwrap());
-    xa.query_drop("XA START 'x'; INSERT INTO app.t VALUES (1)").await.unwrap();
-    plain.query_drop("BEGIN; INSERT INTO app.t VALUES (2)").await.unwrap();
-    assert_eq!(first_finding().await, Some(0));
-    server.query("SET GLOBAL super_read_only = ON").await.unwrap();
-    for (step, finding) in [("END", Some(1)), ("PREPARE", Some(2)), ("COMMIT", None)] {
-        xa.query_drop(format!("XA {step} 'x'")).await.unwrap();
-        assert_eq!(first_finding().await, finding, "after XA {step}");
-    }
-    plain.query_drop("COMMIT").await.unwrap_err();
-    assert_eq!(server.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1");
 }
 
 /// The statement that makes a promoted server writable also turns `offline_mode` off.

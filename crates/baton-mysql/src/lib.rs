@@ -38,6 +38,8 @@ pub mod error;
 mod events;
 pub mod execute;
 #[doc(hidden)]
+pub mod last_commits;
+#[doc(hidden)]
 pub mod local;
 pub mod login;
 pub mod options;

@@ -27,12 +27,15 @@ use crate::{
     },
     mysql::{
         dialect::instance::standby::LOCAL,
+        last_commits::LastCommits,
         local::{OLDEST, SqlError, first},
     },
 };
 
 /// Time between two rounds on the head, during a change of sides, and on the other servers.
 const INTERVALS: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(25), Duration::from_secs(2)];
+/// Time after which a demotion no longer has the short interval, because it waits for a person or the other side.
+const QUICK_DEMOTION: Duration = Duration::from_secs(3);
 /// Time before a failed step is repeated: usually, and during a promotion.
 const RETRY: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(1)];
 
@@ -63,6 +66,18 @@ struct Follower {
     promotion: Option<Promotion>,
 }
 
+/// The state of a demotion between two rounds.
+struct Demotion {
+    began: Instant,
+    commits: LastCommits,
+}
+
+impl Demotion {
+    fn begin() -> Self {
+        Self { began: Instant::now(), commits: LastCommits::default() }
+    }
+}
+
 /// The inputs of one round.
 struct Round<'a> {
     manager: &'a Manager,
@@ -88,11 +103,17 @@ enum Failure {
 
 pub(super) async fn run(manager: &Manager) -> Infallible {
     let (mut orders, mut follower) = (manager.standby.order.subscribe(), Follower::default());
+    let mut demotion = None;
     loop {
         let order = current(&mut orders).await;
+        demotion = (phase(&order) == Some(Phase::Demoting)).then(|| demotion.unwrap_or_else(Demotion::begin));
         let round = async {
             let _alone = manager.standby.channel.lock().await;
-            follower.round(manager, &order).await
+            let may_commit = match &mut demotion {
+                Some(demotion) => demotion.commits.are_pending(|text| manager.query(text)).await?,
+                None => true,
+            };
+            follower.round(manager, &order, may_commit).await
         };
         if let Err(error) = Box::pin(round).await {
             tracing::warn!(%error, "failed to follow the source; retrying");
@@ -102,6 +123,7 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
         }
         let index = match phase(&order).filter(|_| order.is_head) {
             Some(Phase::Standby) => 0,
+            Some(Phase::Demoting) if demotion.as_ref().is_some_and(|it| it.began.elapsed() >= QUICK_DEMOTION) => 0,
             Some(Phase::Promoting | Phase::Demoting) => 1,
             _ => 2,
         };
@@ -110,8 +132,7 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
 }
 
 impl Follower {
-    async fn round(&mut self, manager: &Manager, order: &Order) -> Result<(), SqlError> {
-        let may_commit = phase(order) != Some(Phase::Demoting) || local::may_commit(manager).await?;
+    async fn round(&mut self, manager: &Manager, order: &Order, may_commit: bool) -> Result<(), SqlError> {
         let (state, [is_free, executed]) = (State::read(manager).await?, first(manager.query(LOCAL).await?)?);
         let executed: GtidSet = executed.parse().map_err(|error| SqlError::other(format!("{error}")))?;
         report(manager, |it| (it.executed, it.may_commit) = (executed.clone(), may_commit));

@@ -1,4 +1,4 @@
-//! Checks and prepares a read-only server without a transaction: its generated accounts, its scheduled events, and its next epoch.
+//! Prepares a read-only server without a transaction: its generated accounts, its scheduled events, and its next epoch.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::{
             events,
             instance::{
                 server::BLOCK_WRITES,
-                standby::{BEGIN_LOCAL_CHANGE, MAY_COMMIT, SCHEDULER, set_scheduler},
+                standby::{BEGIN_LOCAL_CHANGE, SCHEDULER, set_scheduler},
             },
             promotion::{EPOCH_NEWEST, EPOCH_TABLE},
         },
@@ -32,16 +32,6 @@ pub(super) async fn keep_accounts(manager: &Manager, own: &[Account]) -> Result<
     let result = accounts::apply(&mut sql.0, &request).await;
     end(manager, sql).await.and(result)?;
     status::read_accounts(manager).await
-}
-
-/// Checks whether the server can still commit a transaction. Read its `gtid_executed` afterward.
-pub(super) async fn may_commit(manager: &Manager) -> Result<bool, SqlError> {
-    for query in MAY_COMMIT {
-        if !manager.query(query).await?.is_empty() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// Enables exactly the events whose [`event_hash`] is in `enabled`. An applier disables each event that it creates.

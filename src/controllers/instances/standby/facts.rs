@@ -20,6 +20,9 @@ use crate::{
     },
 };
 
+const OPEN_TRANSACTIONS: &str = "checking that no XA transaction is open; if that lasts, end the transactions that \
+    XA RECOVER and information_schema.INNODB_TRX list on the primary";
+
 /// The observations of one reconciliation.
 #[derive(Clone, Copy)]
 pub(super) struct Inputs<'a> {
@@ -149,11 +152,12 @@ impl<'a> Inputs<'a> {
         let all = topology::final_set(&state.snapshot, &state.policy)?;
         let manager = self.head().and_then(|it| it.report.as_ref()).ok_or("the primary's manager does not respond")?;
         // The manager of an earlier release reports nothing.
-        match manager.standby.as_ref().is_none_or(|it| !it.may_commit && it.executed == all) {
-            true => Ok(all),
-            false => Err("checking that no XA transaction is open; if that lasts, list them with XA RECOVER on the \
-                          primary, and commit them or roll them back"
-                .to_owned()),
+        match &manager.standby {
+            Some(report) if report.may_commit => Err(OPEN_TRANSACTIONS.to_owned()),
+            Some(report) if report.executed != all => {
+                Err("waiting for the primary's manager to report the last transactions".to_owned())
+            }
+            _ => Ok(all),
         }
     }
 

@@ -37,15 +37,21 @@ pub const SOURCE_REPLICATES: &str =
 pub const LOCAL: &str = "SELECT @@global.read_only AND NOT EXISTS (SELECT 1 FROM \
     performance_schema.replication_connection_configuration WHERE CHANNEL_NAME = ''), @@global.gtid_executed";
 
-/// Statements that all return no row, in this order, once a server can commit nothing more (M15). They find a writable
-/// server, XA transactions that are open or prepared, and a commit that is not yet in `gtid_executed`.
-pub const MAY_COMMIT: [&str; 4] = [
-    "SELECT 1 FROM DUAL WHERE NOT (@@global.read_only AND @@global.super_read_only)",
-    "SELECT 1 FROM performance_schema.events_transactions_current \
-    WHERE STATE = 'ACTIVE' AND XA_STATE IN ('ACTIVE', 'IDLE') LIMIT 1",
-    super::offline::PREPARED,
-    "SELECT 1 FROM DUAL WHERE @@global.gtid_owned <> ''",
-];
+/// Returns a row if the server is writable, or still waits to become read-only (M4).
+pub const WRITABLE: &str = "SELECT 1 FROM DUAL WHERE NOT (@@global.read_only AND @@global.super_read_only)";
+/// Lists the XA transactions that are open and not yet prepared.
+pub const OPEN_XA: &str = "SELECT THREAD_ID, EVENT_ID FROM performance_schema.events_transactions_current \
+    WHERE STATE = 'ACTIVE' AND XA_STATE IN ('ACTIVE', 'IDLE')";
+/// Returns a row if [`OPEN_XA`] can miss a transaction, because `performance_schema` does not record it.
+pub const UNRECORDED: &str = "SELECT 1 FROM DUAL WHERE \
+    EXISTS (SELECT 1 FROM performance_schema.threads WHERE INSTRUMENTED = 'NO' AND PROCESSLIST_USER IS NOT NULL) \
+    OR EXISTS (SELECT 1 FROM performance_schema.setup_instruments WHERE NAME = 'transaction' AND ENABLED = 'NO') \
+    OR EXISTS (SELECT 1 FROM performance_schema.setup_consumers WHERE ENABLED = 'NO' \
+    AND NAME IN ('global_instrumentation', 'thread_instrumentation', 'events_transactions_current'))";
+/// Lists all transactions with uncommitted changes. MySQL refreshes the table only after 100 ms without a read.
+pub const UNCOMMITTED: &str = "SELECT trx_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0";
+/// Returns a row during a commit that is not yet in `gtid_executed`.
+pub const COMMITTING: &str = "SELECT 1 FROM DUAL WHERE @@global.gtid_owned <> ''";
 
 /// Selects the states of the channel's receiver and applier, the receiver's error, the received transactions, the
 /// transaction that is arriving, and the source's UUID. Returns no row if the channel does not exist.

@@ -1,0 +1,93 @@
+//! `super_read_only` does not stop the two phases of an XA transaction (M15), so a demotion waits for them.
+
+use baton::{
+    mysql::{dialect::instance::standby::UNCOMMITTED, last_commits::LastCommits},
+    testing::{
+        series::Series,
+        servers::{Account, Server},
+        topology::{Options, Topology},
+    },
+};
+use mysql_async::{Row, prelude::Queryable};
+
+async fn start() -> Topology {
+    let topology = Topology::start(&Options::new(Series::Mysql84, 0)).await.unwrap();
+    topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY)").await.unwrap();
+    topology
+}
+
+async fn are_pending(commits: &mut LastCommits, server: &Server) -> bool {
+    let texts = |row: Row| Vec::from_iter(row.unwrap().iter().map(|value| value.as_sql(false)));
+    let query = |text| async move { server.query(text).await.map(|rows| rows.into_iter().map(texts).collect()) };
+    commits.are_pending(query).await.unwrap()
+}
+
+#[tokio::test]
+async fn xa_transaction_is_pending_until_it_has_committed() {
+    let (topology, mut commits) = (start().await, LastCommits::default());
+    let server = &topology.servers[0];
+    let (mut xa, mut plain) =
+        (server.connect(Account::App).await.unwrap(), server.connect(Account::App).await.unwrap());
+    // The second round shows that nothing is remembered from before the server was writable again.
+    for id in [1, 2] {
+        server.query("SET GLOBAL read_only = OFF").await.unwrap();
+        assert!(are_pending(&mut commits, server).await);
+        xa.query_drop(format!("XA START 'x'; INSERT INTO app.t VALUES ({id})")).await.unwrap();
+        plain.query_drop("BEGIN; INSERT INTO app.t VALUES (3)").await.unwrap();
+        server.query("SET GLOBAL super_read_only = ON").await.unwrap();
+        for step in ["END", "PREPARE", "COMMIT"] {
+            assert!(are_pending(&mut commits, server).await, "before XA {step}");
+            xa.query_drop(format!("XA {step} 'x'")).await.unwrap();
+        }
+        assert!(!are_pending(&mut commits, server).await);
+        plain.query_drop("COMMIT").await.unwrap_err();
+    }
+    assert_eq!(server.value("SELECT GROUP_CONCAT(id) FROM app.t").await.unwrap(), "1,2");
+}
+
+#[tokio::test]
+async fn later_xa_transactions_are_not_pending_and_add_no_gtid() {
+    let (topology, mut commits) = (start().await, LastCommits::default());
+    let server = &topology.servers[0];
+    let mut xa = server.connect(Account::App).await.unwrap();
+    xa.query_drop("XA START 'early'; INSERT INTO app.t VALUES (1)").await.unwrap();
+    server.query("SET GLOBAL super_read_only = ON").await.unwrap();
+    assert!(are_pending(&mut commits, server).await);
+    xa.query_drop("XA END 'early'; XA PREPARE 'early'; XA COMMIT 'early'; XA START 'late'").await.unwrap();
+    assert!(!are_pending(&mut commits, server).await);
+
+    let executed = server.value("SELECT @@gtid_executed").await.unwrap();
+    xa.query_drop("INSERT INTO app.t VALUES (2)").await.unwrap_err();
+    for step in ["END", "PREPARE", "COMMIT"] {
+        xa.query_drop(format!("XA {step} 'late'")).await.unwrap();
+        assert!(!are_pending(&mut commits, server).await, "after XA {step}");
+    }
+    assert_eq!(server.value("SELECT @@gtid_executed").await.unwrap(), executed);
+}
+
+#[tokio::test]
+async fn xa_transaction_is_found_without_instrumentation() {
+    let topology = start().await;
+    let server = &topology.servers[0];
+    let mut xa = server.connect(Account::App).await.unwrap();
+    for (table, column, rows) in [
+        ("setup_instruments", "ENABLED", "NAME = 'transaction'"),
+        ("setup_consumers", "ENABLED", "NAME = 'global_instrumentation'"),
+        ("setup_consumers", "ENABLED", "NAME = 'thread_instrumentation'"),
+        ("setup_consumers", "ENABLED", "NAME = 'events_transactions_current'"),
+        ("threads", "INSTRUMENTED", &format!("PROCESSLIST_ID = {}", xa.id())),
+    ] {
+        let mut commits = LastCommits::default();
+        let set = |value| format!("UPDATE performance_schema.{table} SET {column} = '{value}' WHERE {rows}");
+        server.query(&set("NO")).await.unwrap();
+        // Another reader leaves an empty result in MySQL's cache.
+        server.query(UNCOMMITTED).await.unwrap();
+        xa.query_drop("XA START 'x'; INSERT INTO app.t VALUES (1); XA END 'x'").await.unwrap();
+        server.query("SET GLOBAL super_read_only = ON").await.unwrap();
+        assert!(are_pending(&mut commits, server).await, "{rows}");
+        xa.query_drop("XA ROLLBACK 'x'").await.unwrap();
+        assert!(!are_pending(&mut commits, server).await, "{rows}");
+        server.query("SET GLOBAL read_only = OFF").await.unwrap();
+        server.query(&set("YES")).await.unwrap();
+    }
+}
