@@ -63,9 +63,7 @@ fn standby_replicates_and_the_repository_closes_a_gap() {
     pair.case("each replica of the primary side in turn stops replicating");
     pair.write_to(&[east]);
     for replica in east.replicas() {
-        let window = json!({ "servers": [east.address(&replica)], "reason": "test", "until": "2999-01-01T00:00:00Z" });
-        east.patch(&json!({ "maintenance": [window] }));
-        east.wait("the maintenance", |it| it["status"]["observedGeneration"] == it["metadata"]["generation"]);
+        begin_maintenance(east, &replica);
         east.sql(&replica, "STOP REPLICA");
         pair.writes();
         pair::wait_for_arrival(east, west);
@@ -83,6 +81,13 @@ fn standby_replicates_and_the_repository_closes_a_gap() {
 
     survives_crashes_during_a_change(&pair, &links);
     closes_a_gap(&pair, &links);
+    promotes_behind_a_stopped_applier(&pair, &links);
+}
+
+fn begin_maintenance(side: &Located, instance: &str) {
+    let window = json!({ "servers": [side.address(instance)], "reason": "test", "until": "2999-01-01T00:00:00Z" });
+    side.patch(&json!({ "maintenance": [window] }));
+    side.wait("the maintenance", |it| it["status"]["observedGeneration"] == it["metadata"]["generation"]);
 }
 
 fn demote_with_a_prepared_transaction(side: &Located) {
@@ -190,4 +195,23 @@ fn closes_a_gap(pair: &Pair, links: &Links) {
     set_role(west, "Standby");
     pair.write_to(&[east]);
     pair.assert_in_step(east, west);
+}
+
+fn promotes_behind_a_stopped_applier(pair: &Pair, links: &Links) {
+    let (east, west) = (&pair.east, &pair.west);
+    pair.case("the only server that the standby can reach has a stopped applier, and a loss is accepted");
+    let replica = east.replicas().remove(0);
+    begin_maintenance(east, &replica);
+    links.to_east.cut();
+    pair.write_to(&[east]);
+    east.sql(&replica, "STOP REPLICA SQL_THREAD");
+    pair.writes();
+    pair.stop_writers();
+    links.to_east.lead_to(&east.address(&replica));
+    west.wait("the cause", |it| text(&condition(it, READY)["message"]).contains("has stopped replicating"));
+    pair::force(west);
+    pair::wait_for_primary(west);
+    assert!(pair::executed(west, &west.primary()).contains(&pair::executed(east, &replica)));
+    east.wait_for_reason(READY, "Diverged");
+    assert_read_only(east);
 }
