@@ -367,7 +367,8 @@ impl Testbed {
         Ok((text("status"), text("reason"), text("message")))
     }
 
-    /// Saves the operators' logs and API server writes for debugging, and returns a text with the paths of the logs.
+    /// Saves the logs and the API server writes for debugging. Returns a text with the paths of the operators' logs,
+    /// and with the report of each server that has crashed by itself.
     pub fn logs(&self) -> String {
         let kept = std::env::temp_dir().join("baton-faults");
         let _made = std::fs::create_dir_all(&kept);
@@ -377,6 +378,14 @@ impl Testbed {
             let _copied = std::fs::copy(pod.log_file(), &file);
             file.display().to_string()
         });
-        format!("logs: {}", names.collect::<Vec<_>>().join(" "))
+        let crashes = self.topology.servers.iter().enumerate().filter_map(|(index, server)| {
+            let log = std::fs::read(server.log()).ok()?;
+            let _written = std::fs::write(kept.join(format!("{}-server-{index}.log", self.name)), &log);
+            let log = String::from_utf8_lossy(&log);
+            let start = log.lines().position(|line| line.contains("got signal"))?.saturating_sub(10);
+            let report: Vec<_> = log.lines().skip(start).take(50).collect();
+            Some(format!("\nserver {index} has crashed:\n{}\n", report.join("\n")))
+        });
+        format!("logs: {}{}", names.collect::<Vec<_>>().join(" "), crashes.collect::<String>())
     }
 }
