@@ -91,3 +91,48 @@ async fn xa_transaction_is_found_without_instrumentation() {
         server.query(&set("YES")).await.unwrap();
     }
 }
+
+#[tokio::test]
+async fn xa_transaction_is_found_if_instrumentation_starts_after_it() {
+    let topology = start().await;
+    let server = &topology.servers[0];
+    let mut xa = server.connect(Account::App).await.unwrap();
+    let record = |value| {
+        format!("UPDATE performance_schema.setup_instruments SET ENABLED = '{value}' WHERE NAME = 'transaction'")
+    };
+    for is_during_the_demotion in [false, true] {
+        let mut commits = LastCommits::default();
+        server.query("SET GLOBAL read_only = OFF").await.unwrap();
+        // This leaves an outdated record of the session.
+        xa.query_drop("XA START 'y'; REPLACE INTO app.t VALUES (2); XA END 'y'; XA PREPARE 'y'; XA COMMIT 'y'")
+            .await
+            .unwrap();
+        server.query(&record("NO")).await.unwrap();
+        xa.query_drop("XA START 'x'; INSERT INTO app.t VALUES (1); XA END 'x'").await.unwrap();
+        server.query("SET GLOBAL super_read_only = ON").await.unwrap();
+        if is_during_the_demotion {
+            assert!(are_pending(&mut commits, server).await);
+        }
+        server.query(&record("YES")).await.unwrap();
+        for _ in 0..2 {
+            assert!(are_pending(&mut commits, server).await, "during the demotion: {is_during_the_demotion}");
+        }
+        xa.query_drop("XA ROLLBACK 'x'").await.unwrap();
+        assert!(!are_pending(&mut commits, server).await);
+    }
+}
+
+#[tokio::test]
+async fn failed_query_discards_the_lists() {
+    let (topology, mut commits) = (start().await, LastCommits::default());
+    let server = &topology.servers[0];
+    server.query("SET GLOBAL super_read_only = ON").await.unwrap();
+    assert!(!are_pending(&mut commits, server).await);
+
+    commits.are_pending(|_| async { Err("unreachable") }).await.unwrap_err();
+    let mut xa = server.connect(Account::App).await.unwrap();
+    server.query("SET GLOBAL read_only = OFF").await.unwrap();
+    xa.query_drop("XA START 'x'; INSERT INTO app.t VALUES (1)").await.unwrap();
+    server.query("SET GLOBAL super_read_only = ON").await.unwrap();
+    assert!(are_pending(&mut commits, server).await);
+}

@@ -1,12 +1,12 @@
 //! Waits for the transactions that can still commit on a server that has become read-only (M15).
 
-use std::time::Duration;
+use std::{mem, time::Duration};
 
 use tokio::time::sleep;
 
 use crate::dialect::instance::{
     offline::PREPARED,
-    standby::{COMMITTING, OPEN_XA, UNCOMMITTED, UNRECORDED, WRITABLE},
+    standby::{COMMITTING, OPEN_XA, UNCOMMITTED, UNRECORDED, WITHOUT_RECORD, WRITABLE},
 };
 
 type Rows = Vec<Vec<String>>;
@@ -34,21 +34,25 @@ impl LastCommits {
     where
         F: Future<Output = Result<Rows, E>>,
     {
+        // An early return forgets the lists, because the server is writable or may have restarted.
+        let mut lists = mem::take(self);
         if !query(WRITABLE).await?.is_empty() {
-            *self = Self::default();
             return Ok(true);
         }
+        let is_first = lists.unrecorded.is_none();
         let unrecorded = async {
-            if query(UNRECORDED).await?.is_empty() {
-                return Ok(Rows::new());
+            if is_first && query(UNRECORDED).await?.is_empty() {
+                return query(WITHOUT_RECORD).await;
             }
             sleep(REFRESH).await;
             query(UNCOMMITTED).await
         };
-        Ok(any_remains(&mut self.open, query(OPEN_XA)).await?
-            || any_remains(&mut self.unrecorded, unrecorded).await?
-            || any_remains(&mut self.prepared, query(PREPARED)).await?
-            || !query(COMMITTING).await?.is_empty())
+        let are_pending = any_remains(&mut lists.open, query(OPEN_XA)).await?
+            || any_remains(&mut lists.unrecorded, unrecorded).await?
+            || any_remains(&mut lists.prepared, query(PREPARED)).await?
+            || !query(COMMITTING).await?.is_empty();
+        *self = lists;
+        Ok(are_pending)
     }
 }
 

@@ -32,7 +32,7 @@ use crate::{
     },
 };
 
-/// Time between two rounds on the head, during a change of sides, and on the other servers.
+/// Time between two rounds: on the head, also late in a demotion; during a change of sides; and on the other servers.
 const INTERVALS: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(25), Duration::from_secs(2)];
 /// Time after which a demotion no longer has the short interval, because it waits for a person or the other side.
 const QUICK_DEMOTION: Duration = Duration::from_secs(3);
@@ -73,8 +73,11 @@ struct Demotion {
 }
 
 impl Demotion {
-    fn begin() -> Self {
-        Self { began: Instant::now(), commits: LastCommits::default() }
+    /// Continues or begins the demotion that `order` asks for. Only the primary has one: a replica can still receive a
+    /// prepared transaction, and then take over.
+    fn of(order: &Order, earlier: Option<Self>) -> Option<Self> {
+        (order.is_head && phase(order) == Some(Phase::Demoting))
+            .then(|| earlier.unwrap_or_else(|| Self { began: Instant::now(), commits: LastCommits::default() }))
     }
 }
 
@@ -106,7 +109,7 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
     let mut demotion = None;
     loop {
         let order = current(&mut orders).await;
-        demotion = (phase(&order) == Some(Phase::Demoting)).then(|| demotion.unwrap_or_else(Demotion::begin));
+        demotion = Demotion::of(&order, demotion);
         let round = async {
             let _alone = manager.standby.channel.lock().await;
             let may_commit = match &mut demotion {
@@ -293,5 +296,28 @@ impl Follower {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::standby::side::{Side, Term};
+
+    fn order(phase: Phase, is_head: bool) -> Order {
+        let term = Term { number: 1, holder: "east".to_owned(), gtids: None };
+        let side = Side { id: "east".to_owned(), phase, term, wants_primary: false, events: None, obstacle: None };
+        Order { side: Some(side), is_head, ..Order::default() }
+    }
+
+    #[test]
+    fn demotion_lasts_only_while_the_server_is_the_demoted_primary() {
+        let demoted = order(Phase::Demoting, true);
+        let first = Demotion::of(&demoted, None).unwrap();
+        let began = first.began;
+        assert_eq!(Demotion::of(&demoted, Some(first)).unwrap().began, began);
+        for other in [order(Phase::Demoting, false), order(Phase::Primary, true)] {
+            assert!(Demotion::of(&other, Demotion::of(&demoted, None)).is_none());
+        }
     }
 }

@@ -50,6 +50,12 @@ pub const UNRECORDED: &str = "SELECT 1 FROM DUAL WHERE \
     AND NAME IN ('global_instrumentation', 'thread_instrumentation', 'events_transactions_current'))";
 /// Lists all transactions with uncommitted changes. MySQL refreshes the table only after 100 ms without a read.
 pub const UNCOMMITTED: &str = "SELECT trx_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0";
+/// Lists the transactions with uncommitted changes that `performance_schema` has not recorded. The record of a prepared
+/// transaction stays `ACTIVE` after its commit.
+pub const WITHOUT_RECORD: &str = "SELECT trx_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0 \
+    AND trx_mysql_thread_id <> 0 AND trx_mysql_thread_id NOT IN (SELECT PROCESSLIST_ID FROM performance_schema.threads \
+    JOIN performance_schema.events_transactions_current USING (THREAD_ID) \
+    WHERE STATE = 'ACTIVE' AND NOT (XA_STATE <=> 'PREPARED') AND PROCESSLIST_ID IS NOT NULL)";
 /// Returns a row during a commit that is not yet in `gtid_executed`.
 pub const COMMITTING: &str = "SELECT 1 FROM DUAL WHERE @@global.gtid_owned <> ''";
 
