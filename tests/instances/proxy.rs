@@ -1,11 +1,14 @@
 //! Baton's proxy in real pods, behind the Service.
 
+use std::time::Duration;
+
 use baton::{
     api::mysql_cluster::instances::names::ANNOTATION_RESTART,
     testing::{
         bank::{INCONSISTENCIES, TABLES},
         drivers::{Drivers, Login},
         proxy_pods,
+        writers::Config,
     },
 };
 use serde_json::{Value, json};
@@ -46,6 +49,9 @@ impl Cluster {
 #[test]
 fn real_drivers_do_not_notice_a_rolling_update() {
     let cluster = Cluster::start("proxy", &json!({}));
+    // A writer identifies its server only at login, and would not notice that the proxy moves its connection. It must
+    // therefore keep its direct connection until the switchover, also on a busy machine.
+    cluster.start_writers_with(Config { read_timeout: Duration::from_secs(120), ..cluster.light_load() });
     cluster.case("turn the proxy on");
     let (shell, secret) = (cluster.create_bank(), cluster.secret("bank"));
     let ip = text(&cluster.get("services", "shop").unwrap()["spec"]["clusterIP"]);
