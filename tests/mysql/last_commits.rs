@@ -1,7 +1,11 @@
 //! `super_read_only` does not stop the two phases of an XA transaction (M15), so a demotion waits for them.
 
 use baton::{
-    mysql::{dialect::instance::standby::UNCOMMITTED, last_commits::LastCommits},
+    mysql::{
+        dialect::instance::standby::INNODB_STATUS,
+        last_commits::{LastCommits, OpenChanges},
+        local::SqlError,
+    },
     testing::{
         series::Series,
         servers::{Account, Server},
@@ -10,16 +14,30 @@ use baton::{
 };
 use mysql_async::{Row, prelude::Queryable};
 
+const LISTED: &str = "SELECT COUNT(*) FROM information_schema.INNODB_TRX";
+
 async fn start() -> Topology {
     let topology = Topology::start(&Options::new(Series::Mysql84, 0)).await.unwrap();
     topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY)").await.unwrap();
     topology
 }
 
+async fn rows(server: &Server, text: &str) -> Vec<Vec<String>> {
+    let texts = |row: Row| row.unwrap().into_iter().map(mysql_async::from_value).collect();
+    server.query(text).await.unwrap().into_iter().map(texts).collect()
+}
+
+/// Another client reads `INNODB_TRX` all the time, which keeps MySQL from refreshing that table.
 async fn are_pending(commits: &mut LastCommits, server: &Server) -> bool {
-    let texts = |row: Row| Vec::from_iter(row.unwrap().iter().map(|value| value.as_sql(false)));
-    let query = |text| async move { server.query(text).await.map(|rows| rows.into_iter().map(texts).collect()) };
-    commits.are_pending(query).await.unwrap()
+    let other_reader = async {
+        loop {
+            rows(server, LISTED).await;
+        }
+    };
+    tokio::select! {
+        pending = commits.are_pending(|text| async move { Ok(rows(server, text).await) }) => pending.unwrap(),
+        never = other_reader => never,
+    }
 }
 
 #[tokio::test]
@@ -81,7 +99,7 @@ async fn xa_transaction_is_found_without_instrumentation() {
         let set = |value| format!("UPDATE performance_schema.{table} SET {column} = '{value}' WHERE {rows}");
         server.query(&set("NO")).await.unwrap();
         // Another reader leaves an empty result in MySQL's cache.
-        server.query(UNCOMMITTED).await.unwrap();
+        server.query(LISTED).await.unwrap();
         xa.query_drop("XA START 'x'; INSERT INTO app.t VALUES (1); XA END 'x'").await.unwrap();
         server.query("SET GLOBAL super_read_only = ON").await.unwrap();
         assert!(are_pending(&mut commits, server).await, "{rows}");
@@ -129,10 +147,35 @@ async fn failed_query_discards_the_lists() {
     server.query("SET GLOBAL super_read_only = ON").await.unwrap();
     assert!(!are_pending(&mut commits, server).await);
 
-    commits.are_pending(|_| async { Err("unreachable") }).await.unwrap_err();
+    commits.are_pending(|_| async { Err(SqlError::other("unreachable")) }).await.unwrap_err();
     let mut xa = server.connect(Account::App).await.unwrap();
     server.query("SET GLOBAL read_only = OFF").await.unwrap();
     xa.query_drop("XA START 'x'; INSERT INTO app.t VALUES (1)").await.unwrap();
     server.query("SET GLOBAL super_read_only = ON").await.unwrap();
     assert!(are_pending(&mut commits, server).await);
+}
+
+async fn update(open: &mut OpenChanges, server: &Server) {
+    open.update(&[rows(server, INNODB_STATUS).await, rows(server, INNODB_STATUS).await], &[]).unwrap();
+}
+
+#[tokio::test]
+async fn changes_are_open_until_their_commit_on_each_series() {
+    for series in [Series::Mysql57, Series::Mysql80, Series::Mysql84, Series::Mysql97] {
+        let (topology, mut open) = (Topology::start(&Options::new(series, 0)).await.unwrap(), OpenChanges::default());
+        let server = &topology.servers[0];
+        server.query("CREATE TABLE app.t (id INT PRIMARY KEY) STATS_PERSISTENT = 0").await.unwrap();
+        let (mut xa, mut other) =
+            (server.connect(Account::App).await.unwrap(), server.connect(Account::App).await.unwrap());
+        other.query_drop("BEGIN; SELECT * FROM app.t").await.unwrap();
+        for (id, step) in [(1, "XA START 'x'; INSERT INTO app.t VALUES (0)"), (2, "XA END 'x'; XA PREPARE 'x'")] {
+            xa.query_drop(step).await.unwrap();
+            update(&mut open, server).await;
+            assert!(!open.have_ended(), "{series:?}, after {step}");
+            other.query_drop(format!("INSERT INTO app.t VALUES ({id})")).await.unwrap();
+        }
+        xa.query_drop("XA COMMIT 'x'").await.unwrap();
+        update(&mut open, server).await;
+        assert!(open.have_ended(), "{series:?}: the later changes of the other session do not count");
+    }
 }

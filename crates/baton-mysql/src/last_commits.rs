@@ -1,18 +1,20 @@
 //! Waits for the transactions that can still commit on a server that has become read-only (M15).
 
-use std::{mem, time::Duration};
+use std::mem;
 
-use tokio::time::sleep;
-
-use crate::dialect::instance::{
-    offline::PREPARED,
-    standby::{COMMITTING, OPEN_XA, UNCOMMITTED, UNRECORDED, WITHOUT_RECORD, WRITABLE},
+use crate::{
+    dialect::instance::{
+        offline::PREPARED,
+        standby::{COMMITTING, INNODB_STATUS, OPEN_XA, RECORDED_SESSIONS, WRITABLE},
+    },
+    innodb_status,
+    local::SqlError,
 };
 
 type Rows = Vec<Vec<String>>;
 
-/// Time without a read after which MySQL has a new result for [`UNCOMMITTED`].
-const REFRESH: Duration = Duration::from_millis(150);
+const INCOMPLETE: &str = "the list of transactions in SHOW ENGINE INNODB STATUS is incomplete; end idle transactions, \
+    turn innodb_status_output_locks off, and check the free space in tmpdir";
 
 /// The transactions that the server had when it became read-only, and that have not ended.
 ///
@@ -21,7 +23,7 @@ const REFRESH: Duration = Duration::from_millis(150);
 #[derive(Debug, Default)]
 pub struct LastCommits {
     open: Option<Rows>,
-    unrecorded: Option<Rows>,
+    unrecorded: OpenChanges,
     prepared: Option<Rows>,
 }
 
@@ -29,35 +31,74 @@ impl LastCommits {
     /// Checks whether the server can still commit a transaction. Read its `gtid_executed` afterward.
     ///
     /// # Errors
-    /// Fails if `query`, which runs a statement on the server, fails.
-    pub async fn are_pending<E, F>(&mut self, query: impl Fn(&'static str) -> F) -> Result<bool, E>
+    /// Fails if `query`, which runs a statement on the server, fails or gives an incomplete result.
+    pub async fn are_pending<F>(&mut self, query: impl Fn(&'static str) -> F) -> Result<bool, SqlError>
     where
-        F: Future<Output = Result<Rows, E>>,
+        F: Future<Output = Result<Rows, SqlError>>,
     {
         // An early return forgets the lists, because the server is writable or may have restarted.
         let mut lists = mem::take(self);
         if !query(WRITABLE).await?.is_empty() {
             return Ok(true);
         }
-        let is_first = lists.unrecorded.is_none();
-        let unrecorded = async {
-            if is_first && query(UNRECORDED).await?.is_empty() {
-                return query(WITHOUT_RECORD).await;
-            }
-            sleep(REFRESH).await;
-            query(UNCOMMITTED).await
-        };
         let are_pending = any_remains(&mut lists.open, query(OPEN_XA)).await?
-            || any_remains(&mut lists.unrecorded, unrecorded).await?
+            || lists.any_unrecorded_remains(&query).await?
             || any_remains(&mut lists.prepared, query(PREPARED)).await?
             || !query(COMMITTING).await?.is_empty();
         *self = lists;
         Ok(are_pending)
     }
+
+    /// Checks for changes that `performance_schema` has not recorded. Any of them can belong to an XA transaction.
+    async fn any_unrecorded_remains<F>(&mut self, query: impl Fn(&'static str) -> F) -> Result<bool, SqlError>
+    where
+        F: Future<Output = Result<Rows, SqlError>>,
+    {
+        if !self.unrecorded.have_ended() {
+            let recorded = query(RECORDED_SESSIONS).await?.concat();
+            self.unrecorded.update(&[query(INNODB_STATUS).await?, query(INNODB_STATUS).await?], &recorded)?;
+        }
+        Ok(!self.unrecorded.have_ended())
+    }
+}
+
+/// The IDs of the transactions that had uncommitted changes at the first update, and still have them.
+///
+/// Later transactions are ignored, because those that change temporary tables go on in a read-only server.
+#[derive(Debug, Default)]
+pub struct OpenChanges(Option<Vec<String>>);
+
+impl OpenChanges {
+    /// Checks whether all of the transactions are known to have ended.
+    pub fn have_ended(&self) -> bool {
+        self.0.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Takes two results of [`INNODB_STATUS`]. With `innodb_status_output_locks`, one can skip a transaction while
+    /// another ends. The first update leaves out the transactions of `ignored_sessions`.
+    ///
+    /// # Errors
+    /// Fails if a result is incomplete.
+    pub fn update(&mut self, results: &[Rows; 2], ignored_sessions: &[String]) -> Result<(), SqlError> {
+        let [Some(first), Some(second)] =
+            results.each_ref().map(|rows| innodb_status::uncommitted(rows.first()?.last()?))
+        else {
+            return Err(SqlError::other(INCOMPLETE));
+        };
+        let remaining = first.iter().chain(&second).filter(|it| match &self.0 {
+            Some(known) => known.iter().any(|id| id == it.id),
+            None => !ignored_sessions.iter().any(|session| Some(session.as_str()) == it.session),
+        });
+        self.0 = Some(remaining.map(|it| it.id.to_owned()).collect());
+        Ok(())
+    }
 }
 
 /// Keeps the rows that were in every result of `list` so far, and checks whether there are any.
-async fn any_remains<E>(known: &mut Option<Rows>, list: impl Future<Output = Result<Rows, E>>) -> Result<bool, E> {
+async fn any_remains(
+    known: &mut Option<Rows>,
+    list: impl Future<Output = Result<Rows, SqlError>>,
+) -> Result<bool, SqlError> {
     if known.as_ref().is_some_and(Vec::is_empty) {
         return Ok(false);
     }

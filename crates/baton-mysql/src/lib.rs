@@ -37,6 +37,7 @@ pub mod epochs;
 pub mod error;
 mod events;
 pub mod execute;
+mod innodb_status;
 #[doc(hidden)]
 pub mod last_commits;
 #[doc(hidden)]

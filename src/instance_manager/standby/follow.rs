@@ -32,8 +32,12 @@ use crate::{
     },
 };
 
-/// Time between two rounds: on the head, also late in a demotion; during a change of sides; and on the other servers.
-const INTERVALS: [Duration; 3] = [Duration::from_millis(200), Duration::from_millis(25), Duration::from_secs(2)];
+/// Time between two rounds on the head.
+const HEAD_INTERVAL: Duration = Duration::from_millis(200);
+/// Time between two rounds on the head during a change of sides.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(25);
+/// Time between two rounds on the other servers.
+const OTHER_INTERVAL: Duration = Duration::from_secs(2);
 /// Time after which a demotion no longer has the short interval, because it waits for a person or the other side.
 const QUICK_DEMOTION: Duration = Duration::from_secs(3);
 /// Time before a failed step is repeated: usually, and during a promotion.
@@ -124,13 +128,13 @@ pub(super) async fn run(manager: &Manager) -> Infallible {
             report(manager, |it| (it.obstacle, it.finished) = (obstacle.or(it.obstacle.take()), false));
             pause(&mut orders, Duration::from_secs(1)).await;
         }
-        let index = match phase(&order).filter(|_| order.is_head) {
-            Some(Phase::Standby) => 0,
-            Some(Phase::Demoting) if demotion.as_ref().is_some_and(|it| it.began.elapsed() >= QUICK_DEMOTION) => 0,
-            Some(Phase::Promoting | Phase::Demoting) => 1,
-            _ => 2,
+        let is_slow = demotion.as_ref().is_some_and(|it| it.began.elapsed() >= QUICK_DEMOTION);
+        let interval = match phase(&order).filter(|_| order.is_head) {
+            Some(Phase::Promoting | Phase::Demoting) if !is_slow => CHANGE_INTERVAL,
+            Some(Phase::Standby | Phase::Demoting) => HEAD_INTERVAL,
+            _ => OTHER_INTERVAL,
         };
-        pause(&mut orders, INTERVALS[index]).await;
+        pause(&mut orders, interval).await;
     }
 }
 

@@ -21,7 +21,7 @@ use crate::{
 };
 
 const OPEN_TRANSACTIONS: &str = "checking that no XA transaction is open; if that lasts, end the transactions that \
-    XA RECOVER and information_schema.INNODB_TRX list on the primary";
+    XA RECOVER and information_schema.INNODB_TRX list on the primary, and check its log";
 
 /// The observations of one reconciliation.
 #[derive(Clone, Copy)]

@@ -42,20 +42,16 @@ pub const WRITABLE: &str = "SELECT 1 FROM DUAL WHERE NOT (@@global.read_only AND
 /// Lists the XA transactions that are open and not yet prepared.
 pub const OPEN_XA: &str = "SELECT THREAD_ID, EVENT_ID FROM performance_schema.events_transactions_current \
     WHERE STATE = 'ACTIVE' AND XA_STATE IN ('ACTIVE', 'IDLE')";
-/// Returns a row if [`OPEN_XA`] can miss a transaction, because `performance_schema` does not record it.
-pub const UNRECORDED: &str = "SELECT 1 FROM DUAL WHERE \
-    EXISTS (SELECT 1 FROM performance_schema.threads WHERE INSTRUMENTED = 'NO' AND PROCESSLIST_USER IS NOT NULL) \
-    OR EXISTS (SELECT 1 FROM performance_schema.setup_instruments WHERE NAME = 'transaction' AND ENABLED = 'NO') \
-    OR EXISTS (SELECT 1 FROM performance_schema.setup_consumers WHERE ENABLED = 'NO' \
-    AND NAME IN ('global_instrumentation', 'thread_instrumentation', 'events_transactions_current'))";
-/// Lists all transactions with uncommitted changes. MySQL refreshes the table only after 100 ms without a read.
-pub const UNCOMMITTED: &str = "SELECT trx_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0";
-/// Lists the transactions with uncommitted changes that `performance_schema` has not recorded. The record of a prepared
-/// transaction stays `ACTIVE` after its commit.
-pub const WITHOUT_RECORD: &str = "SELECT trx_id FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0 \
-    AND trx_mysql_thread_id <> 0 AND trx_mysql_thread_id NOT IN (SELECT PROCESSLIST_ID FROM performance_schema.threads \
+/// Lists the sessions whose open transaction `performance_schema` records, so that [`OPEN_XA`] cannot miss it. A record
+/// can be outdated while recording is off, and that of a prepared transaction stays `ACTIVE` after its commit.
+pub const RECORDED_SESSIONS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads \
     JOIN performance_schema.events_transactions_current USING (THREAD_ID) \
-    WHERE STATE = 'ACTIVE' AND NOT (XA_STATE <=> 'PREPARED') AND PROCESSLIST_ID IS NOT NULL)";
+    WHERE STATE = 'ACTIVE' AND NOT (XA_STATE <=> 'PREPARED') AND PROCESSLIST_ID IS NOT NULL AND INSTRUMENTED = 'YES' \
+    AND NOT EXISTS (SELECT 1 FROM performance_schema.setup_instruments WHERE NAME = 'transaction' AND ENABLED = 'NO') \
+    AND NOT EXISTS (SELECT 1 FROM performance_schema.setup_consumers WHERE ENABLED = 'NO' \
+    AND NAME IN ('global_instrumentation', 'thread_instrumentation', 'events_transactions_current'))";
+/// Returns a text that lists all InnoDB transactions. It needs only the privilege `PROCESS`.
+pub const INNODB_STATUS: &str = "SHOW ENGINE INNODB STATUS";
 /// Returns a row during a commit that is not yet in `gtid_executed`.
 pub const COMMITTING: &str = "SELECT 1 FROM DUAL WHERE @@global.gtid_owned <> ''";
 
