@@ -6,10 +6,12 @@ use baton::{
     core::model::id::ServerAddr,
     testing::{
         series::Series,
+        servers::Account,
         topology::{Options, Topology},
         writers::{Config, Writers},
     },
 };
+use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
 
 use super::pair::{self, READY, assert_read_only, head, standby};
@@ -37,8 +39,9 @@ const SOURCE: &str = "CREATE USER admin IDENTIFIED BY 'rds-password'; \
     CREATE DEFINER = app EVENT app.nightly ON SCHEDULE EVERY 1 DAY DO DO 0; \
     SET GLOBAL binlog_format = MIXED";
 
-/// The GTID of a transaction that the cluster cannot apply.
+/// The GTIDs of transactions that the cluster cannot apply.
 const FAILING: &str = "11111111-1111-1111-1111-111111111111:1";
+const FAILING_LATER: &str = "11111111-1111-1111-1111-111111111111:2";
 
 /// The server to import, and the cluster's link to it.
 pub(super) struct Source {
@@ -67,6 +70,14 @@ impl Source {
 
     fn sql(&self, text: &str) {
         RUNTIME.block_on(self.topology.servers[0].query(text)).unwrap();
+    }
+
+    /// Commits a transaction that the cluster cannot apply.
+    fn commit_failing(&self, gtid: &str) {
+        self.sql(&format!(
+            "SET sql_log_bin = 0; CREATE USER unknown; SET sql_log_bin = 1; SET gtid_next = '{gtid}'; DROP USER unknown; \
+             SET gtid_next = AUTOMATIC"
+        ));
     }
 
     pub(super) fn remove_obstacles(&self) {
@@ -161,15 +172,24 @@ fn live_server_is_checked_copied_followed_compared_and_replaced() {
 
 fn skips_statements(cluster: &Cluster, source: &Source) {
     cluster.case("statements on the left-out database are skipped, and another one on request");
-    source.sql(&format!(
+    source.sql(
         "USE logs; CREATE PROCEDURE p() DO 1; DROP PROCEDURE logs.p; CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DO 0; \
-         DROP EVENT e; GRANT SELECT ON logs.visits TO app; \
-         SET sql_log_bin = 0; CREATE USER unknown; SET sql_log_bin = 1; SET gtid_next = '{FAILING}'; DROP USER unknown; \
-         SET gtid_next = AUTOMATIC"
-    ));
+         DROP EVENT e; GRANT SELECT ON logs.visits TO app",
+    );
+    source.commit_failing(FAILING);
     let message = cluster.wait_for_reason(READY, "ApplyFailed");
     assert!(message.contains(FAILING) && message.contains("skipGtids"), "{message}");
+    let both = format!("{FAILING},{FAILING_LATER}");
+    cluster.patch(&json!({ "import": { "skipGtids": both } }));
+    cluster.wait_for_reason(READY, "Following");
+
+    cluster.case("a transaction in skipGtids fails after the comparison");
+    source.commit_failing(FAILING_LATER);
+    assert!(cluster.wait_for_reason(READY, "ApplyFailed").contains("add it again"));
+    let hash = standby(cluster)["skipHash"].take();
     cluster.patch(&json!({ "import": { "skipGtids": FAILING } }));
+    cluster.wait("the shorter list", |it| it["status"]["standby"]["skipHash"] != hash);
+    cluster.patch(&json!({ "import": { "skipGtids": both } }));
     cluster.wait_for_reason(READY, "Following");
 }
 
@@ -193,6 +213,19 @@ fn promotes(cluster: &Cluster, source: &Source) -> String {
     source.sql("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'; SET GLOBAL super_read_only = ON");
     stays(|| assert_read_only(cluster));
     source.sql("SET GLOBAL read_only = OFF; RESET REPLICA ALL");
+
+    cluster.case("an XA transaction of the read-only source can still commit");
+    let mut xa = RUNTIME.block_on(source.topology.servers[0].connect(Account::Baton)).unwrap();
+    let mut run = |text| RUNTIME.block_on(xa.query_drop(text)).unwrap();
+    run("XA START 'x'; INSERT INTO app.keyless VALUES ('xa'); XA END 'x'");
+    source.sql("SET GLOBAL super_read_only = ON");
+    stays(|| assert_read_only(cluster));
+    run("XA PREPARE 'x'");
+    stays(|| assert_read_only(cluster));
+    assert!(cluster.wait_for_reason(READY, "SourceWritable").contains("uncommitted changes"));
+    source.sql("SET GLOBAL read_only = OFF");
+    run("XA COMMIT 'x'");
+    cluster.wait_everywhere("SELECT COUNT(*) FROM app.keyless", "4");
 
     cluster.case("the promotion waits for the source");
     let outdated = cluster.instances().into_iter().find(|instance| *instance != head).unwrap();

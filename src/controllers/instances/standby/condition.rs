@@ -192,7 +192,9 @@ impl Gauge {
                 Reason::Comparing.because("the data is compared with the source once it has caught up")
             }
             () if spec.is_import() && side.wants_primary && !report.finished => Reason::SourceWritable
-                .because("the promotion waits until the source has read_only on, and commits nothing more; if the source is a \
+                .because("the promotion waits until the source has read_only on, commits nothing more, and has no \
+                 transaction with uncommitted changes; end those that information_schema.INNODB_TRX and XA RECOVER \
+                 list, with KILL or the provider's procedure, or XA COMMIT or XA ROLLBACK; if the source is a \
                  replica, stop its primary's writes, let it catch up, and run RESET REPLICA ALL or promote it"),
             () if side.phase == Phase::Promoting => {
                 Reason::ChangingSides.because(inputs.finished(side).err().unwrap_or_else(|| "promoting".to_owned()))
@@ -304,5 +306,37 @@ fn peer<'a>(inputs: &Inputs<'a>) -> Result<&'a Side, Obstacle> {
     match inputs.cluster.status.standby.as_ref().is_some_and(|own| own.id == side.id) {
         true => Err(Reason::WrongSource.because("the source is this cluster itself; name the other side in the spec")),
         false => Ok(side),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::controllers::instances::{spec::Cluster, state::tests::writable_state};
+
+    /// Returns the reason of a finished import whose instances are stopped, and which had the reason `before`.
+    fn reason_when_stopped(before: &str) -> String {
+        let condition = json!({ "type": STANDBY_READY, "reason": before, "lastTransitionTime": Timestamp::UNIX_EPOCH });
+        let object = json!({
+            "metadata": { "name": "shop", "namespace": "prod", "uid": "1" },
+            "spec": {
+                "instances": { "image": "mysql:8.4", "storage": { "size": "20Gi" } },
+                "import": { "host": "shop.example.com", "secretName": "rds", "promote": true },
+            },
+            "status": { "standby": { "id": "1", "holder": "1", "term": 2, "phase": "Primary" }, "conditions": [condition] },
+        });
+        let cluster = Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap();
+        let (mut state, mut status) = (writable_state(Vec::new()), cluster.status.standby.clone().unwrap());
+        state.spec.stopped = true;
+        let inputs = Inputs { cluster: &cluster, state: &state, view: None };
+        Gauge::default().describe(&inputs, (&Routes::default(), None), None, &mut status, Timestamp::UNIX_EPOCH).reason
+    }
+
+    #[test]
+    fn late_writes_on_the_source_stay_reported_in_a_stopped_cluster() {
+        assert_eq!(reason_when_stopped("SourceWritable"), "SourceWritable");
+        assert_eq!(reason_when_stopped("Imported"), STOPPED);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use baton_import::State;
 use tokio::time::Instant;
 
 use super::super::source::STEP_MS;
@@ -9,7 +10,11 @@ use crate::{
     backup::standby::event_hash,
     core::model::gtid::GtidSet,
     mysql::{
-        dialect::{events, instance::standby::SOURCE_REPLICATES},
+        dialect::{
+            events,
+            instance::standby::{INNODB_STATUS, SOURCE_REPLICATES},
+        },
+        last_commits::OpenChanges,
         session::Session,
     },
 };
@@ -33,30 +38,61 @@ pub(in super::super) struct Remains {
 #[derive(Debug, Default)]
 pub(in super::super) struct Reader {
     pub(in super::super) remains: Remains,
-    /// The position of a read-only source, and the time since which it is unchanged.
-    still: Option<(GtidSet, Instant)>,
+    still: Option<Still>,
     events_at: Option<Instant>,
+}
+
+/// A period in which every reading has found the source read-only, and in the same state.
+#[derive(Debug)]
+struct Still {
+    executed: GtidSet,
+    super_read_only: bool,
+    since: Instant,
+    /// An XA transaction can still commit (M15), and so can one of an account with `SUPER`.
+    open: OpenChanges,
+}
+
+impl Still {
+    /// Checks whether the period is long enough, and the open transactions have ended.
+    async fn is_final(&mut self, session: &mut Session) -> Result<bool, String> {
+        if (self.super_read_only || self.since.elapsed() >= STILL) && !self.open.have_ended() {
+            let results = [rows(session, INNODB_STATUS).await?, rows(session, INNODB_STATUS).await?];
+            self.open.update(&results, &[]).map_err(|error| error.message)?;
+        }
+        Ok(self.open.have_ended())
+    }
 }
 
 impl Reader {
     /// Returns the source's `gtid_purged` and `gtid_executed`.
     pub(in super::super) async fn read(&mut self, session: &mut Session) -> Result<[GtidSet; 2], String> {
         self.remains.is_final = false;
-        // The channels are checked first: what they applied before their removal is then in the position.
+        // The transactions and the channels are checked first: what they committed before their end is then in the position.
+        let mut before = self.still.take();
+        let was_final = match &mut before {
+            Some(still) => still.is_final(session).await?,
+            None => false,
+        };
         let replicates = rows(session, SOURCE_REPLICATES).await?.concat() == ["1"];
-        let state = baton_import::state(session).await.map_err(|error| error.message)?;
-        let is_stopped = state.read_only && !state.committing && !replicates;
-        let before = self.still.take().filter(|(gtids, _)| *gtids == state.executed);
+        let State { executed, purged, read_only, super_read_only, committing } =
+            baton_import::state(session).await.map_err(|error| error.message)?;
+        let is_stopped = read_only && !committing && !replicates;
+        let before = before.filter(|it| is_stopped && it.executed == executed && it.super_read_only == super_read_only);
         if self.events_at.is_none_or(|at| at.elapsed() >= EVENTS) || is_stopped && before.is_none() {
             let listed = rows(session, events::LIST).await?;
             let enabled = listed.iter().filter(|row| row.get(2).is_some_and(|status| status == "ENABLED"));
             self.remains.events = Some(enabled.map(|row| event_hash(&row[0], &row[1])).collect());
             self.events_at = Some(Instant::now());
         }
-        self.still = is_stopped.then(|| before.unwrap_or_else(|| (state.executed.clone(), Instant::now())));
-        self.remains.is_final =
-            self.still.as_ref().is_some_and(|(_, at)| state.super_read_only || at.elapsed() >= STILL);
-        Ok([state.purged, state.executed])
+        self.remains.is_final = was_final && before.is_some();
+        let begin = || Still {
+            executed: executed.clone(),
+            super_read_only,
+            since: Instant::now(),
+            open: OpenChanges::default(),
+        };
+        self.still = before.or_else(|| is_stopped.then(begin));
+        Ok([purged, executed])
     }
 }
 
