@@ -38,6 +38,10 @@ impl Promotion {
         if self.goal.is_none() && is_fresh {
             self.goal = Some(seen.offers.gtids());
         }
+        // The source may have lost a part of the goal since it was set.
+        if self.term.gtids.is_none() && seen.offers.failure().is_none() {
+            self.goal = self.goal.take().map(|goal| goal.intersect(&seen.offers.gtids()));
+        }
         self.gave_up || self.goal.as_ref().is_some_and(|goal| executed.contains(goal))
     }
 
@@ -100,6 +104,17 @@ mod tests {
             promotion.note_stall(&transactions(1, has), true);
             assert_eq!(promotion.is_complete(None, &seen, &transactions(1, has)), is_complete);
             advance(PATIENCE).await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_forced_promotion_ends_without_transactions_that_the_source_has_lost() {
+        for (gtids, is_complete) in [(None, true), (Some(transactions(1, 9)), false)] {
+            let ((mut promotion, mut seen), has) = (start(gtids), transactions(1, 5));
+            read(&mut seen, Some(9));
+            assert!(!promotion.is_complete(None, &seen, &has));
+            read(&mut seen, Some(5));
+            assert_eq!(promotion.is_complete(None, &seen, &has), is_complete);
         }
     }
 

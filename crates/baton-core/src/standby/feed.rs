@@ -152,8 +152,9 @@ impl Tracker {
             }
             self.marks.push_back((offer.until_us, offer.gtids.clone()));
         }
-        while let Some((at, _)) = self.marks.pop_front_if(|(_, gtids)| executed.contains(gtids)) {
-            self.current_us = self.current_us.max(Some(at));
+        // The head never reaches a position with transactions that the source has lost since, but it reaches later ones.
+        if let Some(last) = self.marks.iter().rposition(|(_, gtids)| executed.contains(gtids)) {
+            self.current_us = self.current_us.max(self.marks.drain(..=last).next_back().map(|(at, _)| at));
         }
 
         let (newest, known) = (newest?, offers.gtids());
@@ -228,6 +229,15 @@ mod tests {
             [current(1, 5, 1), current(5, 8, 2), current(7, 9, 3), current(9, 9, 4)],
             [None, Some(1), Some(1), Some(4)]
         );
+    }
+
+    #[test]
+    fn head_becomes_current_after_the_source_has_lost_transactions() {
+        let (mut tracker, has) = (Tracker::default(), transactions(1, 5));
+        tracker.observe(&has, &by_server(Offer { gtids: has.union(&transactions(2, 3)), ..offer(0, 1) }), SECOND);
+        assert_eq!(tracker.current_us, None);
+        tracker.observe(&has, &by_server(offer(5, 2)), 2 * SECOND);
+        assert_eq!(tracker.current_us, Some(2 * SECOND));
     }
 
     #[test]

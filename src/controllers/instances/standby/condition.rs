@@ -152,15 +152,21 @@ impl Gauge {
                 Reason::Lagging.because(format!("the other side does not follow ({cause}); check its StandbyReady"))
             );
         }
-        let (source, executed) = (inputs.source(), inputs.head_report().map(|it| it.executed.clone()));
-        self.sent.take_if(|(_, gtids)| source.is_some_and(|it| it.gtids.contains(gtids)));
-        self.sent = self.sent.take().or(executed.map(|gtids| (now, gtids)));
+        let source = inputs.source();
+        self.note_sent(inputs.head_report().map(|it| &it.executed), source.map(|it| &it.gtids), now);
         let until = source.and_then(|it| Timestamp::from_microsecond(it.until_us).ok());
         let oldest = until.into_iter().chain(self.sent.as_ref().map(|it| it.0)).min().unwrap_or(now);
         match now.duration_since(oldest).as_secs() > spec.max_lag_s().try_into().unwrap_or(i64::MAX) {
             true => Err(Reason::Lagging.because("the other side is more than maxLag behind; check its StandbyReady")),
             false => Ok(("Primary", "this side is the primary, and the other side follows it".to_owned())),
         }
+    }
+
+    /// Updates [`Self::sent`] from the transactions of the two sides. Those that this side has lost never arrive.
+    fn note_sent(&mut self, own: Option<&GtidSet>, other: Option<&GtidSet>, now: Timestamp) {
+        let has_arrived = |sent: &GtidSet| other.is_some_and(|it| it.contains(&sent.intersect(own.unwrap_or(sent))));
+        self.sent.take_if(|(_, sent)| has_arrived(sent));
+        self.sent = self.sent.take().or_else(|| Some((now, own?.clone())));
     }
 
     fn of_standby(&self, inputs: &Inputs<'_>, spec: &Source, side: &Side, status: &StandbyStatus) -> Verdict {
@@ -314,7 +320,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::instances::{spec::Cluster, state::tests::writable_state};
+    use crate::{
+        controllers::instances::{spec::Cluster, state::tests::writable_state},
+        core::testing::snapshot::transactions,
+    };
 
     /// Returns the reason of a finished import whose instances are stopped, and which had the reason `before`.
     fn reason_when_stopped(before: &str) -> String {
@@ -332,6 +341,17 @@ mod tests {
         state.spec.stopped = true;
         let inputs = Inputs { cluster: &cluster, state: &state, view: None };
         Gauge::default().describe(&inputs, (&Routes::default(), None), None, &mut status, Timestamp::UNIX_EPOCH).reason
+    }
+
+    #[test]
+    fn standby_does_not_lag_by_transactions_that_the_primary_side_has_lost() {
+        let mut gauge = Gauge::default();
+        let mut lags_since = |own, other, second| {
+            let now = Timestamp::from_second(second).unwrap();
+            gauge.note_sent(Some(&transactions(1, own)), Some(&transactions(1, other)), now);
+            gauge.sent.as_ref().unwrap().0.as_second()
+        };
+        assert_eq!([lags_since(9, 5, 1), lags_since(7, 5, 2), lags_since(7, 7, 3)], [1, 1, 3]);
     }
 
     #[test]
