@@ -18,7 +18,8 @@ const LISTED: &str = "SELECT COUNT(*) FROM information_schema.INNODB_TRX";
 
 async fn start() -> Topology {
     let topology = Topology::start(&Options::new(Series::Mysql84, 0)).await.unwrap();
-    topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY)").await.unwrap();
+    // An update of the statistics would be a pending transaction for a moment.
+    topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY) STATS_PERSISTENT = 0").await.unwrap();
     topology
 }
 
