@@ -156,8 +156,8 @@ async fn failed_query_discards_the_lists() {
     assert!(are_pending(&mut commits, server).await);
 }
 
-async fn update(open: &mut OpenChanges, server: &Server) {
-    open.update(&[rows(server, INNODB_STATUS).await, rows(server, INNODB_STATUS).await], &[]).unwrap();
+async fn update(open: &mut OpenChanges, server: &Server) -> Result<(), SqlError> {
+    open.update(&rows(server, INNODB_STATUS).await, &[])
 }
 
 #[tokio::test]
@@ -171,12 +171,16 @@ async fn changes_are_open_until_their_commit_on_each_series() {
         other.query_drop("BEGIN; SELECT * FROM app.t").await.unwrap();
         for (id, step) in [(1, "XA START 'x'; INSERT INTO app.t VALUES (0)"), (2, "XA END 'x'; XA PREPARE 'x'")] {
             xa.query_drop(step).await.unwrap();
-            update(&mut open, server).await;
+            update(&mut open, server).await.unwrap();
             assert!(!open.have_ended(), "{series:?}, after {step}");
             other.query_drop(format!("INSERT INTO app.t VALUES ({id})")).await.unwrap();
         }
         xa.query_drop("XA COMMIT 'x'").await.unwrap();
-        update(&mut open, server).await;
+        server.query("SET GLOBAL innodb_status_output_locks = ON").await.unwrap();
+        let refused = update(&mut open, server).await.unwrap_err();
+        assert!(refused.message.contains("innodb_status_output_locks") && !open.have_ended(), "{series:?}");
+        server.query("SET GLOBAL innodb_status_output_locks = OFF").await.unwrap();
+        update(&mut open, server).await.unwrap();
         assert!(open.have_ended(), "{series:?}: the later changes of the other session do not count");
     }
 }

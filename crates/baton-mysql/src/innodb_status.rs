@@ -8,6 +8,9 @@ const START: &str = "LIST OF TRANSACTIONS FOR EACH SESSION:\n";
 /// The end of the status. It can be missing without an error, for example if `tmpdir` is full.
 const END: &str = "END OF INNODB MONITOR OUTPUT";
 const ENTRY: &str = "\n---TRANSACTION ";
+/// The first of a transaction's locks, which `innodb_status_output_locks` lists. While MySQL prints the row locks that
+/// follow, other transactions can end, and it then skips as many entries.
+const LOCKS: &str = "\nTABLE LOCK table ";
 
 /// An open or prepared transaction that has changed rows.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,7 +25,8 @@ pub(crate) fn uncommitted(status: &str) -> Option<Vec<Transaction<'_>>> {
     let entries = || status.split(ENTRY).skip(1);
     // The sessions without a transaction come first, so the list is complete from any of them on.
     let starts_idle = entries().flat_map(str::lines).next().is_some_and(|line| line.contains(", not started"));
-    let is_complete = (starts_idle || status.contains(START)) && status.contains(END);
+    let lists_locks = entries().any(|entry| entry.contains(LOCKS));
+    let is_complete = (starts_idle || status.contains(START)) && status.contains(END) && !lists_locks;
     is_complete.then(|| entries().filter_map(parse).collect())
 }
 
@@ -58,6 +62,13 @@ mod tests {
     fn truncated_list_is_complete_only_if_it_starts_with_an_idle_session() {
         assert_eq!(uncommitted(&format!("... truncated...\nock(s)\n{IDLE}{ACTIVE}{END}")).unwrap().len(), 2);
         assert_eq!(uncommitted(&format!("... truncated...\nock(s)\n{ACTIVE}{END}")), None);
+    }
+
+    #[test]
+    fn locks_count_in_the_list_but_not_in_the_last_deadlock() {
+        let lock = "TABLE LOCK table `app`.`t` trx id 10 lock mode IX\n";
+        assert_eq!(uncommitted(&format!("{START}{ACTIVE}{lock}{END}")), None);
+        assert_eq!(uncommitted(&format!("LATEST DETECTED DEADLOCK\n{lock}{START}{ACTIVE}{END}")).unwrap().len(), 2);
     }
 
     #[test]

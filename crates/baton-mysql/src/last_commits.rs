@@ -13,8 +13,8 @@ use crate::{
 
 type Rows = Vec<Vec<String>>;
 
-const INCOMPLETE: &str = "the list of transactions in SHOW ENGINE INNODB STATUS is incomplete; end idle transactions, \
-    turn innodb_status_output_locks off, and check the free space in tmpdir";
+const INCOMPLETE: &str = "the list of transactions in SHOW ENGINE INNODB STATUS may be incomplete; turn \
+    innodb_status_output_locks off, end idle transactions, and check the free space in tmpdir";
 
 /// The transactions that the server had when it became read-only, and that have not ended.
 ///
@@ -56,7 +56,7 @@ impl LastCommits {
     {
         if !self.unrecorded.have_ended() {
             let recorded = query(RECORDED_SESSIONS).await?.concat();
-            self.unrecorded.update(&[query(INNODB_STATUS).await?, query(INNODB_STATUS).await?], &recorded)?;
+            self.unrecorded.update(&query(INNODB_STATUS).await?, &recorded)?;
         }
         Ok(!self.unrecorded.have_ended())
     }
@@ -74,18 +74,13 @@ impl OpenChanges {
         self.0.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Takes two results of [`INNODB_STATUS`]. With `innodb_status_output_locks`, one can skip a transaction while
-    /// another ends. The first update leaves out the transactions of `ignored_sessions`.
+    /// Takes the result of [`INNODB_STATUS`]. The first update leaves out the transactions of `ignored_sessions`.
     ///
     /// # Errors
-    /// Fails if a result is incomplete.
-    pub fn update(&mut self, results: &[Rows; 2], ignored_sessions: &[String]) -> Result<(), SqlError> {
-        let [Some(first), Some(second)] =
-            results.each_ref().map(|rows| innodb_status::uncommitted(rows.first()?.last()?))
-        else {
-            return Err(SqlError::other(INCOMPLETE));
-        };
-        let remaining = first.iter().chain(&second).filter(|it| match &self.0 {
+    /// Fails if the result can lack a transaction.
+    pub fn update(&mut self, result: &[Vec<String>], ignored_sessions: &[String]) -> Result<(), SqlError> {
+        let listed = result.first().and_then(|row| innodb_status::uncommitted(row.last()?));
+        let remaining = listed.ok_or_else(|| SqlError::other(INCOMPLETE))?.into_iter().filter(|it| match &self.0 {
             Some(known) => known.iter().any(|id| id == it.id),
             None => !ignored_sessions.iter().any(|session| Some(session.as_str()) == it.session),
         });

@@ -199,9 +199,10 @@ impl Gauge {
             }
             () if spec.is_import() && side.wants_primary && !report.finished => Reason::SourceWritable
                 .because("the promotion waits until the source has read_only on, commits nothing more, and has no \
-                 transaction with uncommitted changes; end those that information_schema.INNODB_TRX and XA RECOVER \
-                 list, with KILL or the provider's procedure, or XA COMMIT or XA ROLLBACK; if the source is a \
-                 replica, stop its primary's writes, let it catch up, and run RESET REPLICA ALL or promote it"),
+                 transaction with uncommitted changes; if it still waits after you have set read_only, turn \
+                 innodb_status_output_locks off, and end the transactions that information_schema.INNODB_TRX and \
+                 XA RECOVER list; if the source is a replica, stop its primary's writes, let it catch up, and run \
+                 RESET REPLICA ALL or promote it"),
             () if side.phase == Phase::Promoting => {
                 Reason::ChangingSides.because(inputs.finished(side).err().unwrap_or_else(|| "promoting".to_owned()))
             }

@@ -20,8 +20,9 @@ use crate::{
     },
 };
 
-const OPEN_TRANSACTIONS: &str = "checking that no XA transaction is open; if that lasts, end the transactions that \
-    XA RECOVER and information_schema.INNODB_TRX list on the primary, and check its log";
+const OPEN_TRANSACTIONS: &str = "checking that no XA transaction is open; if that lasts, turn \
+    innodb_status_output_locks off on the primary, end the transactions that XA RECOVER and \
+    information_schema.INNODB_TRX list there, and check its log";
 
 /// The observations of one reconciliation.
 #[derive(Clone, Copy)]

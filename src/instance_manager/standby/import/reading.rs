@@ -56,8 +56,7 @@ impl Still {
     /// Checks whether the period is long enough, and the open transactions have ended.
     async fn is_final(&mut self, session: &mut Session) -> Result<bool, String> {
         if (self.super_read_only || self.since.elapsed() >= STILL) && !self.open.have_ended() {
-            let results = [rows(session, INNODB_STATUS).await?, rows(session, INNODB_STATUS).await?];
-            self.open.update(&results, &[]).map_err(|error| error.message)?;
+            self.open.update(&rows(session, INNODB_STATUS).await?, &[]).map_err(|error| error.message)?;
         }
         Ok(self.open.have_ended())
     }
