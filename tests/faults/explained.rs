@@ -14,8 +14,8 @@ use super::testbed::Testbed;
 const LATE: Duration = Duration::from_secs(1);
 
 impl Testbed {
-    /// Checks that each long write pause since the fault was explained within `report_within_s` seconds, and that all conditions
-    /// and records contain their reasons.
+    /// Checks that each long write pause since the fault was explained within `report_within_s` seconds, plus the
+    /// extension of any Lease that had to expire. Also checks that all conditions and records contain their reasons.
     pub async fn explained(&self, history: &History, report_within_s: Option<u64>) -> anyhow::Result<()> {
         let at = |us: u64| self.since.1 + Duration::from_micros(us.saturating_sub(self.since.0));
         let pauses = if report_within_s.is_some() { history.pauses(self.since.0) } else { Vec::new() };
@@ -23,7 +23,7 @@ impl Testbed {
         for (start, end) in pauses.into_iter().map(|(start_us, end_us)| (at(start_us), at(end_us))) {
             let paused_ms = (end - start).as_millis();
             ensure!(
-                in_time(start, end, bound, &reports),
+                in_time(start, end, bound + self.takeovers.delay(&(start..=end)), &reports),
                 "writes paused for {paused_ms} ms, and the Ready condition did not report why in time"
             );
         }

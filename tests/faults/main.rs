@@ -32,6 +32,7 @@ mod sessions;
 mod soak;
 mod stalls;
 mod switchovers;
+mod takeovers;
 mod testbed;
 mod tls;
 mod waits;

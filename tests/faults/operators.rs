@@ -12,6 +12,7 @@ use baton::testing::{
 use tokio::time::sleep;
 
 use super::{
+    api::slow_down_writes,
     invariants::{Expect, Report, is_writable},
     scenario::{Scenario, scenario},
     semi_sync::make_writable,
@@ -62,6 +63,12 @@ pub fn scenarios() -> Vec<Scenario> {
             |name| cut_off(name, true),
         ),
         scenario("F53-freeze", 90, "leader and primary freeze together", |name| both(name, Signal::Stop)),
+        scenario(
+            "F53-slow",
+            120,
+            "slow API writes have extended the Lease when leader and primary die: the standby waits for all of it",
+            both_under_extended_lease,
+        ),
         scenario(
             "F53-operators",
             90,
@@ -193,6 +200,27 @@ async fn both(name: String, signal: Signal) -> anyhow::Result<Report> {
         bed.server_mut(0).thaw()?;
     }
     bed.verify(Expect::of_another_leader()).await
+}
+
+async fn both_under_extended_lease(name: String) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, Setup::default()).await?;
+    slow_down_writes(&bed, 2000, 2000);
+    let is_extended = async |bed: &Testbed| {
+        let lease = bed.kubernetes.get("Lease", "baton").await?.context("there is no Lease")?;
+        Ok(lease.data["spec"]["leaseDurationSeconds"].as_u64() >= Some(12))
+    };
+    bed.until("a Lease of 12 s", TIMEOUT, is_extended).await?;
+    bed.pods.iter().for_each(|pod| pod.api.calm());
+    bed.ready().await?;
+    bed.mark_fault("both");
+    bed.leader().await?.kill()?;
+    bed.server_mut(0).crash()?;
+    bed.failed_over(0, TIMEOUT).await?;
+    bed.bring_back(0).await?;
+    let report = bed.verify(Expect { waits: true, ..Expect::of_another_leader() }).await?;
+    // The last renewal was sent some time before the leader died.
+    ensure!(report.pause_ms > 9000.0, "the standby took over after only {:.0} ms", report.pause_ms);
+    Ok(report)
 }
 
 async fn unwatched(name: String) -> anyhow::Result<Report> {

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     pod::{Pod, holder},
     proxied::Proxied,
+    takeovers::Takeovers,
 };
 
 /// Name of the MysqlCluster.
@@ -110,6 +111,7 @@ pub struct Testbed {
     pub writers: Option<Writers>,
     pub proxied: Option<Proxied>,
     pub topology: Topology,
+    pub takeovers: Takeovers,
     pub kubernetes: Kubernetes,
     pub config: Config,
     pub setup: Setup,
@@ -156,6 +158,7 @@ impl Testbed {
             writers: None,
             proxied: None,
             topology,
+            takeovers: Takeovers::watch(&kubernetes),
             kubernetes,
             config,
             setup,
