@@ -66,7 +66,8 @@ pub const EFFECTS: [(&str, At); 62] = [
     ("Report", At::Never("reports the progress of an operation, which the next leader resumes")),
     ("StartJob", At::In(Situation::Job)),
     ("Leave", At::In(Situation::Job)),
-    ("Withdraw", At::In(Situation::Dead)),
+    // A quick failover replaces a dead primary in the Service without removing it first.
+    ("Withdraw", At::In(Situation::Blocked)),
     ("Route", At::In(Situation::Dead)),
     ("Members", At::In(Situation::Rejoin)),
     ("Save:Pending", At::Never("Begin persists this phase, and the next write has a later one")),
