@@ -388,3 +388,24 @@ async fn new_schedule_ends_the_long_pause_between_surveys() {
         watched.until(|look| look.as_ref().is_ok_and(|seen| seen.setup.events.scheduler == enabled)).await.0.unwrap();
     }
 }
+
+/// A probe must not show a promoted server with the semi-sync settings that it had as a replica. If the server died
+/// then, its failover would not wait for the semi-sync replicas.
+async fn semi_sync_settings_are_as_new_as_read_only(series: Series) {
+    let topology = Topology::start(&Options { semi_sync_acks: Some(1), ..Options::new(series, 1) }).await.unwrap();
+    let replica = &topology.servers[1];
+    let mut watched = Watched::start(replica.addr(), options(), ProbeSchedule { held: false, ..pace(20) });
+    watched.next().await.unwrap();
+    for promoted in [true, false, true] {
+        let (on, off) = (u8::from(promoted), u8::from(!promoted));
+        replica.query(&series.words(&format!("SET GLOBAL rpl_semi_sync_source_enabled = {on}"))).await.unwrap();
+        replica.query(&format!("SET GLOBAL read_only = {off}")).await.unwrap();
+        let changed = |look: &ProbeResult| look.as_ref().is_ok_and(|seen| seen.settings.writable() == promoted);
+        let source = watched.until(changed).await.0.unwrap().semi_sync.source.unwrap();
+        assert_eq!((source.enabled, source.active), (promoted, promoted));
+    }
+}
+
+on_series! {
+    semi_sync_settings_are_as_new_as_read_only: Mysql57 Mysql84 Mysql97 MariaDb1011;
+}

@@ -98,6 +98,8 @@ struct State {
     checks: watch::Receiver<CheckResults>,
     connected: watch::Sender<bool>,
     full_probe_at: Option<Instant>,
+    /// Whether the server was writable at the last full probe.
+    was_writable: bool,
     failing: Option<(Instant, u32)>,
     /// Whether any probe of the server has succeeded.
     reached: bool,
@@ -127,6 +129,7 @@ impl Watch {
             checks,
             connected,
             full_probe_at: None,
+            was_writable: false,
             failing: None,
             reached: false,
         };
@@ -173,7 +176,12 @@ impl Watch {
                 continue;
             };
             if probe.slow {
-                state.full_probe_at = Some(Instant::now());
+                (state.full_probe_at, state.was_writable) = (Some(Instant::now()), observed.settings.writable());
+            } else if observed.settings.writable() != state.was_writable {
+                // The cached semi-sync settings are those of the server's former role. With them, a new primary would
+                // seem to be asynchronous, and its own failover would not wait for the semi-sync replicas.
+                state.full_probe_at = None;
+                continue;
             }
             state.failing = None;
             state.connected.send_replace(true);
