@@ -99,6 +99,10 @@ async fn fill_with_redo_left(bed: &mut Testbed, index: usize) -> anyhow::Result<
     let other = ["sh", "-c", &count_others];
     let settled = async |bed: &Testbed| Ok(bed.server(index).run_beside(&other)?.trim() == "0");
     bed.until("all redo log files to reach their final size", TIMEOUT, settled).await?;
+    // The data directory is a sparse copy, and InnoDB aborts if it cannot write a page into a hole.
+    let allocate = "cd '{data}' && for file in *.ibd ibdata* undo_*; do \
+        fallocate --keep-size --length $(stat --format %s $file) $file || exit; done";
+    bed.server(index).run_beside(&["sh", "-c", allocate])?;
     bed.mark_fault("full");
     fill(bed, index)
 }
