@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use baton::testing::servers::Account;
-use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, prelude::Queryable};
 use tokio::{
     task::JoinHandle,
     time::{Instant, sleep},
@@ -75,16 +75,18 @@ async fn large(name: &str) -> anyhow::Result<Testbed> {
     Ok(bed)
 }
 
-/// Starts a statement on the primary. The returned task yields whether the client saw it succeed.
-async fn begin(bed: &Testbed, statement: &'static str) -> anyhow::Result<JoinHandle<bool>> {
-    let mut session = bed.server(0).connect(Account::Baton).await?;
-    Ok(tokio::spawn(async move { session.query_drop(statement).await.is_ok() }))
+/// Starts a statement. The returned task yields whether the client saw it succeed.
+fn begin(mut session: Conn, statement: &'static str) -> JoinHandle<bool> {
+    tokio::spawn(async move { session.query_drop(statement).await.is_ok() })
 }
 
 async fn altering(name: String) -> anyhow::Result<Report> {
     let mut bed = large(&name).await?;
     let before = bed.server(0).value(COLUMNS).await?;
-    let confirmed = begin(&bed, DDL).await?;
+    // A reader's metadata lock lets the statement copy the table, but not finish, however fast the machine is.
+    let mut reader = bed.server(0).connect(Account::Baton).await?;
+    reader.query_drop("BEGIN; SELECT id FROM app.big LIMIT 1").await?;
+    let confirmed = begin(bed.server(0).connect(Account::Baton).await?, DDL);
     bed.quiet(1).await?;
     bed.assert_writable().await?;
     let runs = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'ALTER TABLE app.big%'";
@@ -107,7 +109,7 @@ async fn applied(name: String, statement: &'static str, shows: &'static str) -> 
     let mut bed = large(&name).await?;
     let before = bed.server(0).value(shows).await?;
     let began = Instant::now();
-    ensure!(begin(&bed, statement).await?.await?, "the statement failed");
+    ensure!(begin(bed.server(0).connect(Account::Baton).await?, statement).await?, "the statement failed");
     let took_ms = began.elapsed().as_millis();
     bed.mark_fault("kill");
     bed.server_mut(0).crash()?;
@@ -136,9 +138,11 @@ async fn halfway(name: String) -> anyhow::Result<Report> {
         let row: Option<mysql_async::Row> = replica.query_first(status.as_str()).await?;
         row.and_then(|row| row.get("Relay_Log_Space")).context("no relay log")
     };
+    // Connect first, because lost packets can delay a handshake by many seconds.
+    let writer = bed.server(0).connect(Account::Baton).await?;
     bed.host(0).lose(LOSS)?;
     let base = received().await?;
-    let confirmed = begin(&bed, BIG).await?;
+    let confirmed = begin(writer, BIG);
     let began = Instant::now();
     while received().await? < base + PART {
         ensure!(began.elapsed() < TIMEOUT, "the large transaction does not reach the replica");
