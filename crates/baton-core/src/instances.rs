@@ -9,6 +9,8 @@ pub mod exposure;
 pub mod nodes;
 pub mod plan;
 pub mod protocol;
+#[doc(hidden)]
+pub mod role;
 pub mod settings;
 pub mod state;
 pub mod upgrade;

@@ -32,7 +32,7 @@ impl Healing {
     pub(super) async fn advance(&mut self, executor: &Executor<'_>) -> Result<(), CallError> {
         let (state, epoch) = (executor.state, executor.cluster.status.epoch);
         let working = state.instances.iter().filter(|instance| Instance::works(instance)).count();
-        let whole = state.spec.standalone && state.is_writable() && working >= state.spec.count;
+        let whole = state.spec.standalone && state.is_serving() && working >= state.spec.count;
         self.0 = whole.then(|| self.0.filter(|(before, _)| *before == epoch).unwrap_or((epoch, Instant::now())));
         if self.0.is_none_or(|(_, since)| since.elapsed() < STEADY) || !executor.shared.leads() {
             return Ok(());

@@ -35,6 +35,9 @@ pub(super) const MESSAGE_MAX: usize = 512;
 const KILLED: i32 = 137;
 /// Time for which the pod that checks an image may be unschedulable, because an autoscaler may be adding a node.
 const SCHEDULING: SignedDuration = SignedDuration::from_mins(15);
+/// Phrases with which different versions of the scheduler reject a node on which a pod's volume cannot be used.
+const VOLUME_CONFLICTS: [&str; 3] =
+    ["PersistentVolume's node affinity", "volume node affinity conflict", "no available volume zone"];
 
 /// An object with its UID, which is the precondition for deleting it.
 #[derive(Debug, Clone)]
@@ -52,6 +55,8 @@ pub(super) struct Scheduling {
     pub(super) pending: bool,
     /// Whether the pod is unschedulable because a claim with `volumeBindingMode: Immediate` is not bound.
     pub(super) waits_for_claim: bool,
+    /// Whether the scheduler has ruled out a node because the volume cannot be used there.
+    pub(super) held_by_volume: bool,
     pub(super) created: Option<Timestamp>,
 }
 
@@ -155,10 +160,12 @@ fn found<T>(object: &impl ResourceExt, state: T) -> Found<T> {
 
 fn scheduling(pod: &Pod) -> Scheduling {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    let refusal = pod_problem(pod).map(|problem| problem.message).unwrap_or_default();
     Scheduling {
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         pending: phase == Some("Pending") && pod.metadata.deletion_timestamp.is_none(),
-        waits_for_claim: pod_problem(pod).is_some_and(|problem| problem.message.contains("unbound immediate")),
+        waits_for_claim: refusal.contains("unbound immediate"),
+        held_by_volume: VOLUME_CONFLICTS.iter().any(|words| refusal.contains(words)),
         created: pod.creation_timestamp().map(|time| time.0),
     }
 }
@@ -284,5 +291,18 @@ mod tests {
         assert!(message(1).starts_with("container mysql does not run: an earlier line\n"));
         assert!(message(1).ends_with("\nthe cause"));
         assert_eq!(message(KILLED), "container mysql was killed with SIGKILL, and the kubelet will start it again");
+    }
+
+    #[test]
+    fn refusal_of_the_scheduler_is_classified_when_the_pod_is_read() {
+        let classify = |message: &str| {
+            let condition = json!({ "type": "PodScheduled", "status": "False", "message": message });
+            let found =
+                scheduling(&serde_json::from_value(json!({ "status": { "conditions": [condition] } })).unwrap());
+            (found.waits_for_claim, found.held_by_volume)
+        };
+        assert_eq!(classify("pod has unbound immediate PersistentVolumeClaims"), (true, false));
+        assert_eq!(classify("2 node(s) had volume node affinity conflict"), (false, true));
+        assert_eq!(classify("3 Insufficient cpu"), (false, false));
     }
 }

@@ -15,7 +15,8 @@ use crate::{
         exposure::{Domain, predict},
         nodes::{Nodes, Placement},
         plan::{Plan, nodes_to_spread_to},
-        state::{Instance, State},
+        role::State,
+        state::Instance,
     },
     k8s::conditions::DesiredCondition,
 };
@@ -27,10 +28,6 @@ const SETTLE: Duration = Duration::from_secs(30);
 const RETRY: Duration = Duration::from_secs(600);
 /// Replaces `RETRY` if no further node has become available. Resources may have been freed on the same nodes.
 const RETRY_UNCHANGED: Duration = Duration::from_secs(6 * 3600);
-
-/// Phrases with which different versions of the scheduler reject a node on which a pod's volume cannot be used.
-const VOLUME_CONFLICTS: [&str; 3] =
-    ["PersistentVolume's node affinity", "volume node affinity conflict", "no available volume zone"];
 
 /// The current attempt to spread the instances. A new leader starts another.
 #[derive(Debug, Default)]
@@ -95,11 +92,10 @@ fn placement(observed: &Observed, number: u32) -> Placement {
     let selected = claim.and_then(|claim| claim.selected_node.clone());
     // If no provisioner was asked for an unbound claim, its StorageClass does not exist or has no free volume.
     let unserved = pod.waits_for_claim && claim.is_some_and(|claim| !claim.provisioning);
-    let refusal = observed.pods.get(&number).and_then(|pod| pod.state.problem.as_ref());
     Placement {
         pinned: selected.is_some() && selected == pod.node,
         last_node: claim.filter(|claim| claim.claim.bound).and_then(|claim| claim.last_node.clone().or(selected)),
-        held_by_volume: refusal.is_some_and(|it| VOLUME_CONFLICTS.iter().any(|words| it.message.contains(words))),
+        held_by_volume: pod.held_by_volume,
         starting: pod.pending && !unserved,
         node: pod.node,
     }
@@ -126,7 +122,7 @@ pub(super) fn conditions(state: &State, nodes: &Nodes) -> Vec<DesiredCondition> 
 pub(super) fn crowded(conditions: &[Condition]) -> Vec<(&'static str, u64)> {
     let value = |(type_, domain): (&str, &'static str)| {
         let condition = conditions.iter().find(|it| it.type_ == type_ && it.status != Truth::Unknown.as_str())?;
-        Some((domain, u64::from(condition.reason.starts_with("Shared"))))
+        Some((domain, u64::from(matches!(&*condition.reason, "SharedNode" | "SharedZone" | "SharedWithOperator"))))
     };
     [(names::SURVIVES_NODE_LOSS, "node"), (names::SURVIVES_ZONE_LOSS, "zone")].into_iter().filter_map(value).collect()
 }

@@ -22,7 +22,7 @@ use super::{
     repairs::{self, Repairs},
     restore, role_labels,
     spec::Cluster,
-    standby::{self, StandbyController},
+    standby::StandbyController,
     state::{self, Sources},
     status::{self, Rendering},
     steps::{Executor, Failure},
@@ -41,7 +41,7 @@ use crate::{
             nodes::Nodes,
             plan::{Plan, plan_on},
             protocol::Phase,
-            state::State,
+            role::State,
         },
         model::id::ClusterKey,
     },
@@ -234,7 +234,7 @@ impl InstanceController {
         // Read the engine's state last. An unresponsive instance manager delays `reports`, which would make it stale.
         let (view, resources) = (self.engine_view().await?, shared.registry.resources(&self.key));
         let (view, switchovers, fixed_size) = (view.as_ref(), &resources.objects.switchovers, &self.fixed_size);
-        let mut state = Sources {
+        let state = Sources {
             cluster: &cluster,
             target: &target,
             observed: &observed,
@@ -248,7 +248,6 @@ impl InstanceController {
         if self.holds_back(view) {
             return Ok(BUSY);
         }
-        standby::planner::adapt(&cluster, view, &mut state);
         let target = target.as_ref().ok();
         let (nodes, plan) =
             Box::pin(self.decide(&mut cluster, (&observed, &state, view), support, target, now)).await?;
@@ -292,13 +291,19 @@ impl InstanceController {
             let is_known = state.instances.iter().filter_map(|it| it.report.as_ref()).all(|it| it.standby.is_some());
             accounts.for_standby = self.standby.routes().account(cluster).filter(|_| is_known);
         }
-        let (nodes, mut plan) = self.plan(cluster, observed, state, support);
-        standby::planner::retire(cluster, observed, &mut plan);
-        let side = self.standby.step(cluster, state, view, &mut plan);
+        let (nodes, plan) = self.plan(cluster, observed, state, support);
+        let side = self.standby.step(cluster, state, view, plan.head.clone().filter(|_| support.has_certificate));
         cluster.risks = self.label_refusal.iter().cloned().chain(repairs::risks(cluster, state)).collect();
         let mut status = Rendering { cluster, observed, state, nodes: &nodes, plan: &plan, target, now }.status();
         self.standby.render((cluster, state, view), side, &mut status);
+        let outcome = status.restore.as_ref().filter(|_| cluster.status.restore.is_none());
+        let warnings = outcome.and_then(|outcome| restore::warnings(outcome, state));
         self.write_status(cluster, status).await?;
+        if let Some(message) = &warnings {
+            let event = RestoreWarning { cluster: &self.key, message };
+            event.emit(&self.shared.metrics);
+            event.kubernetes().iter().for_each(|event| self.shared.events.cluster(&self.key, &cluster.uid, event));
+        }
         Ok((nodes, plan))
     }
 
@@ -343,16 +348,18 @@ impl InstanceController {
     /// Executes all steps, so that one failure does not hold up the other instances, and returns the first failure.
     async fn execute(&mut self, executor: &Executor<'_>, plan: &Plan) -> Result<(), Failure> {
         let (mut result, mut failed) = (Ok(()), BTreeSet::new());
+        let mut no_quota = false;
         for step in &plan.steps {
             // The later steps of an instance depend on its earlier ones.
             if !failed.contains(&step.instance())
                 && let Err(failure) = Box::pin(executor.execute(step, &mut self.fixed_size)).await
             {
+                no_quota |= result.is_ok() && failure.is_storage_quota(step);
                 failed.insert(step.instance());
                 result = result.and(Err(failure));
             }
         }
-        result.and(Box::pin(executor.clean_up()).await)
+        result.and(Box::pin(executor.clean_up(no_quota)).await)
     }
 
     /// Labels the pods, starts repairs, purges binary logs and updates the accounts. If one of these fails, the others
@@ -424,13 +431,6 @@ impl InstanceController {
             event.emit(&self.shared.metrics);
             event.kubernetes().iter().for_each(|event| self.shared.events.cluster(&self.key, &cluster.uid, event));
         }
-        if let Some(message) =
-            status.restore.as_ref().filter(|_| cluster.status.restore.is_none()).and_then(restore::warnings)
-        {
-            let event = RestoreWarning { cluster: &self.key, message };
-            event.emit(&self.shared.metrics);
-            event.kubernetes().iter().for_each(|event| self.shared.events.cluster(&self.key, &cluster.uid, event));
-        }
         (cluster.status, cluster.rollout) = (status, rollout);
         Ok(())
     }
@@ -483,11 +483,10 @@ impl InstanceController {
 }
 
 fn pause(state: &State, plan: &Plan) -> Duration {
-    let stopped = state.spec.stopped && state.instances.iter().all(|instance| instance.pod.is_none());
     match () {
         () if !plan.steps.is_empty() => BUSY,
         () if plan.problem.is_some() || state.spec.paused && plan.progress.is_some() => BLOCKED,
-        () if plan.progress.is_some() && !stopped => BUSY,
+        () if plan.progress.is_some() && !state.is_stopped() => BUSY,
         () => IDLE,
     }
 }

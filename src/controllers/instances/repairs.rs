@@ -44,8 +44,7 @@ impl Repairs {
                 && instance.report.as_ref().is_some_and(|it| it.repairs)
         };
         let send = async |instance: &Instance| {
-            let is_standby = executor.cluster.status.standby.as_ref().is_some_and(super::standby::stored::is_read_only);
-            let request = request_for(state, instance, executor.accounts, is_standby);
+            let request = request_for(state, instance, executor.accounts);
             if let Err(error) = executor.send(instance.number, protocol::REPAIR, &request).await {
                 tracing::debug!(%error, "failed to start a round of repairs");
             }
@@ -77,7 +76,7 @@ impl Repairs {
     }
 }
 
-fn request_for(state: &State, instance: &Instance, accounts: Option<&Generated>, is_standby: bool) -> Repair {
+fn request_for(state: &State, instance: &Instance, accounts: Option<&Generated>) -> Repair {
     let recovering = state.engine.as_ref().is_some_and(|engine| engine.recovering);
     let writable = upkeep::writable(state).map(|(primary, _)| primary.number);
     let address = instance.pod.as_ref().and_then(|pod| Some(pod.address.as_ref()?.to_string()));
@@ -86,7 +85,7 @@ fn request_for(state: &State, instance: &Instance, accounts: Option<&Generated>,
     Repair {
         accounts: accounts.map(Generated::current).unwrap_or_default(),
         may_write: writable == Some(instance.number) && !recovering,
-        has_primary: writable.is_some() || state.is_writable() && !is_standby,
+        has_primary: writable.is_some() || state.is_writable(),
         is_donor: donors.any(|donor| Some(donor) == address.as_ref()),
         recovered: instance.server.as_ref().is_some_and(|server| server.recovered),
     }
@@ -118,7 +117,7 @@ mod tests {
     use crate::core::instances::protocol::Volume;
 
     fn may_write(state: &State) -> Vec<bool> {
-        state.instances.iter().map(|instance| request_for(state, instance, None, false).may_write).collect()
+        state.instances.iter().map(|instance| request_for(state, instance, None).may_write).collect()
     }
 
     #[test]

@@ -167,9 +167,11 @@ pub(super) fn status(cluster: &Cluster, state: &State) -> Option<RestoreStatus> 
     })
 }
 
-/// Returns the warnings in the message of an outcome.
-pub(super) fn warnings(outcome: &RestoreStatus) -> Option<&str> {
-    Some(outcome.message.split_once(WARNING)?.1)
+/// Returns the warnings of a restore that has just ended with `outcome`.
+pub(super) fn warnings(outcome: &RestoreStatus, state: &State) -> Option<String> {
+    let report = state.instances.iter().filter_map(|instance| instance.report.as_ref()).find(|it| it.has_data)?;
+    let warns = outcome.phase == RestorePhase::Succeeded && !report.restore_notes.is_empty();
+    warns.then(|| cut(&report.restore_notes.join(WARNING), MESSAGE_MAX).to_owned())
 }
 
 #[cfg(test)]
@@ -231,5 +233,15 @@ mod tests {
         assert!(status(&cluster, &state).is_none(), "the status lists the instance, so its volume was not left behind");
         cluster.status.instances.clear();
         assert_eq!(status(&cluster, &state).unwrap().phase, RestorePhase::Skipped);
+    }
+
+    #[test]
+    fn warnings_of_a_restore_come_from_the_report_and_not_from_the_message() {
+        let outcome = |phase| RestoreStatus { phase, message: format!("restored{WARNING}other"), gtids: None };
+        let mut state = writable_state(vec![member(1)]);
+        assert_eq!(warnings(&outcome(RestorePhase::Succeeded), &state), None);
+        state.instances[0].report.as_mut().unwrap().restore_notes = vec!["a".to_owned(), "b".to_owned()];
+        assert_eq!(warnings(&outcome(RestorePhase::Succeeded), &state).as_deref(), Some("a; warning: b"));
+        assert_eq!(warnings(&outcome(RestorePhase::Skipped), &state), None);
     }
 }

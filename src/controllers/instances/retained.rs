@@ -9,7 +9,7 @@ use crate::{
     core::{
         diagnose::quarantine::doubt_of_record,
         failover::recovery::{Loss, Recovery},
-        instances::state::{Instance, State},
+        instances::{role::State, state::Instance},
     },
 };
 
@@ -30,7 +30,7 @@ pub(super) fn expiry(
     records: &[MysqlFailover],
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let durable = state.spec.acks > 0 && state.primary().is_some_and(|it| it.wait_count >= state.spec.acks);
+    let durable = state.acks() > 0 && state.primary().is_some_and(|it| it.wait_count >= state.acks());
     let quarantined = &cluster.status.quarantined;
     let unconfirmed = quarantined.iter().all(|entry| entry.acknowledged == AcknowledgedStatus::Impossible);
     let address = instance.pod.as_ref().and_then(|pod| Some(pod.address.as_ref()?.to_string()));

@@ -7,7 +7,10 @@ use serde_json::json;
 use super::steps::Executor;
 use crate::{
     api::LABEL_ROLE,
-    core::instances::state::{Instance, Membership, State},
+    core::instances::{
+        role::State,
+        state::{Instance, Membership},
+    },
     k8s::deadline::{CallError, call},
 };
 
@@ -17,7 +20,7 @@ fn role(state: &State, instance: &Instance) -> Option<&'static str> {
     let server =
         instance.server.as_ref().filter(|server| server.responds && server.errant.is_none() && !server.stale)?;
     match server.primary {
-        true => state.is_writable().then_some(PRIMARY),
+        true => state.is_serving().then_some(PRIMARY),
         false => (instance.record.membership == Membership::Member).then_some("replica"),
     }
 }

@@ -3,7 +3,6 @@
 
 mod condition;
 mod facts;
-pub(super) mod planner;
 pub(super) mod pods;
 mod recopy;
 pub(super) mod source;
@@ -37,13 +36,12 @@ use crate::{
     backup::standby::{COPY, ORDER, Order},
     controllers::shared::Shared,
     core::{
-        instances::{
-            plan::{Plan, Step},
-            protocol,
-            state::{Instance, State},
-        },
+        instances::{protocol, role::State, state::Instance},
         model::id::ClusterKey,
-        standby::side::{Phase, Side},
+        standby::{
+            report::Reason,
+            side::{Phase, Side},
+        },
     },
     k8s::conditions,
     telemetry::event::{
@@ -89,23 +87,17 @@ impl StandbyController {
         &self.routes.routes
     }
 
-    /// Takes the next step, and returns the new `status.standby`. Removes the steps from `plan` that a standby does in
-    /// another way.
+    /// Takes the next step, and returns the new `status.standby`. `moved` is the head that the planner asks for.
     pub(super) fn step(
         &mut self,
         cluster: &Cluster,
         state: &State,
         view: Option<&EngineView>,
-        plan: &mut Plan,
+        moved: Option<String>,
     ) -> Option<StandbyStatus> {
         let inputs = Inputs { cluster, state, view };
-        let Some(side) = inputs.next_side() else {
-            // The first server must not be created before it is known whether it is a copy.
-            plan.steps.retain(|step| cluster.source.is_none() || !matches!(step, Step::Bootstrap(_)));
-            return None;
-        };
+        let side = inputs.next_side()?;
         let mut status = stored::render(&side, cluster);
-        let moved = planner::take_switchover(&side, state, plan);
         let opens = side.phase == Phase::Primary && cluster.side().is_some_and(|it| it.phase == Phase::Promoting);
         if opens {
             // The table baton.epoch can have higher epochs than this status, because the other side wrote them.
@@ -137,7 +129,7 @@ impl StandbyController {
                 let problems = (&self.routes.routes, self.exporter.failure());
                 Some(self.gauge.describe(&inputs, problems, status.rollout.as_ref(), standby, now))
             }
-            None => condition::undecided(&inputs, &self.routes.routes),
+            None => self.gauge.undecided(&inputs, &self.routes.routes),
         };
         let generation = inputs.cluster.object.metadata.generation;
         let rendered = wanted.map(|it| conditions::render(&status.conditions, &[it], generation, now).swap_remove(0));
@@ -164,12 +156,11 @@ impl StandbyController {
                 shared.events.cluster_at(&cluster.key, &cluster.uid, version, &event);
             }
         }
-        let problem = cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY && it.status == "False");
-        let (problem, gauge) = (problem.map(|it| it.reason.as_str()), &self.gauge);
+        let gauge = &self.gauge;
         StandbyObserved {
             cluster: &cluster.key,
             side: side.as_ref(),
-            problem,
+            problem: gauge.problem.map(|reason| reason.to_string()).as_deref(),
             lag_s: gauge.lag_s,
             missing: gauge.missing,
         }
@@ -192,8 +183,9 @@ impl StandbyController {
     /// Sends each manager its order, unless it has it. A manager that has restarted has not checked the source.
     async fn send_orders(&mut self, executor: &Executor<'_>) {
         let sent = std::mem::take(&mut self.sent);
+        let problem = self.gauge.problem;
         let send = async |instance: &Instance| {
-            let order = order(executor, instance).filter(|_| executor.shared.leads())?;
+            let order = order(executor, instance, problem).filter(|_| executor.shared.leads())?;
             let is_checked = instance.report.as_ref()?.standby.as_ref()?.checked;
             let known =
                 sent.get(&instance.number).filter(|(last, at)| is_checked && *last == order && at.elapsed() < RESEND);
@@ -233,9 +225,9 @@ fn note_comparison(inputs: &Inputs<'_>, status: &mut StandbyStatus) {
 }
 
 /// Returns the order for an instance, or `None` if its manager needs none.
-fn order(executor: &Executor<'_>, instance: &Instance) -> Option<Order> {
+fn order(executor: &Executor<'_>, instance: &Instance, problem: Option<Reason>) -> Option<Order> {
     let (cluster, report) = (executor.cluster, instance.report.as_ref()?);
-    let (own, side) = (report.standby.as_ref()?, cluster.side());
+    let (own, side) = (report.standby.as_ref()?, cluster.side().map(|side| side.with_obstacle(problem)));
     if cluster.source.is_none() && side.is_none() {
         let waits = own.stored.is_some() || report.has_data && report.phase == protocol::Phase::Preparing;
         return waits.then(|| Order { may_start: true, ..Order::default() });
@@ -249,7 +241,7 @@ fn order(executor: &Executor<'_>, instance: &Instance) -> Option<Order> {
         None => instance.is_primary(),
     };
     // The state in this order is based on that check.
-    let may_start = side.is_some() && (own.checked || executor.state.is_writable());
+    let may_start = side.is_some() && (own.checked || executor.state.is_serving());
     let accounts = executor.accounts.map(super::accounts::Generated::wanted).unwrap_or_default();
     Some(Order { side, is_head, may_start, accounts, ..executor.routes.order(cluster) })
 }
@@ -259,7 +251,7 @@ pub(super) async fn copy(executor: &Executor<'_>, instance: &Instance) -> Result
     if executor.cluster.side().is_none_or(|side| side.phase != Phase::Copying) {
         return Ok(false);
     }
-    if let Some(order) = order(executor, instance).filter(|it| it.repository.is_some() || it.server.is_some()) {
+    if let Some(order) = order(executor, instance, None).filter(|it| it.repository.is_some() || it.server.is_some()) {
         executor.send(instance.number, COPY, &order).await?;
     }
     Ok(true)

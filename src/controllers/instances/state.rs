@@ -11,7 +11,7 @@ use super::{
     observe::Observed,
     pod,
     spec::{self, Cluster},
-    status, switchover,
+    standby, status, switchover,
 };
 use crate::{
     api::{
@@ -21,7 +21,8 @@ use crate::{
     core::instances::{
         cause::{Cause, Problem},
         protocol::Report,
-        state::{Check, Claim, Instance, Membership, Pod, Record, State},
+        role::State,
+        state::{self, Check, Claim, Instance, Membership, Pod, Record},
     },
 };
 
@@ -89,7 +90,7 @@ impl Sources<'_> {
             observed.pods.values().filter(|pod| pod.state.deleting).filter_map(|pod| pod.state.address.as_ref());
         let first = if cluster.object.spec.pod_selector.is_some() { AFTER_STATEFUL_SET } else { 0 };
         let numbers = observed.claims.keys().chain(observed.pods.keys()).copied();
-        State {
+        let common = state::State {
             name: cluster.key.name.clone(),
             spec: cluster.for_planner(self.target.as_ref().map(spec::revision).map_err(Problem::clone), paused),
             revisions: cluster
@@ -110,7 +111,9 @@ impl Sources<'_> {
             has_membership: cluster.status.semi_sync.is_some(),
             switchover: switchover::state(cluster, self.switchovers, self.now),
             engine: self.view.map(|view| view.engine(&terminating.collect(), &cluster.status.quarantined)),
-        }
+        };
+        let retired_through = cluster.status.standby.as_ref().and_then(|status| status.retired_through);
+        State::new(common, standby::stored::role(cluster, self.view), retired_through)
     }
 
     /// Returns the instances in the status, and one for each claim that an earlier `MysqlCluster` left behind.
@@ -152,6 +155,7 @@ pub(super) mod tests {
         controllers::instances::{observe::Found, spec::tests::cluster},
         core::instances::{
             protocol::Phase,
+            role::Role,
             state::{Engine, Primary, Server, Switchover},
         },
     };
@@ -174,7 +178,7 @@ pub(super) mod tests {
     pub(in super::super) fn writable_state(instances: Vec<Instance>) -> State {
         let shop = cluster(&json!({}));
         let primary = Primary { version: "8.4.2".parse().unwrap(), writable: true, wait_count: 1, acking: 1 };
-        State {
+        let common = state::State {
             name: shop.key.name.clone(),
             spec: shop.for_planner(Ok(spec::revision(&shop.target(None).unwrap())), false),
             revisions: BTreeMap::new(),
@@ -186,7 +190,8 @@ pub(super) mod tests {
             has_membership: true,
             switchover: Switchover::Idle,
             engine: Some(Engine { primary: Some(primary), ..Engine::default() }),
-        }
+        };
+        State::new(common, Role::Primary, None)
     }
 
     #[test]

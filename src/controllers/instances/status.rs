@@ -19,7 +19,8 @@ use crate::{
         nodes::Nodes,
         plan::Plan,
         protocol::Phase,
-        state::{Instance, Membership, Record, State},
+        role::State,
+        state::{Instance, Membership, Record},
     },
     k8s::conditions::{self, DesiredCondition, cut},
 };
@@ -91,7 +92,7 @@ impl Rendering<'_> {
         let exposure = placement::conditions(self.state, self.nodes);
         MysqlClusterStatus {
             restore: restore::status(cluster, self.state),
-            ..with_rollout(cluster, instances, rollout, exposure, self.now)
+            ..with_rollout(cluster, instances, rollout, exposure, self.state.is_stopped(), self.now)
         }
     }
 
@@ -165,7 +166,7 @@ pub(super) fn blocked(cluster: &Cluster, found: &Problem, now: Timestamp) -> Mys
         problem: Some(problem(found, cluster.rollout.problem.as_ref(), now)),
         ..cluster.rollout.clone()
     };
-    with_rollout(cluster, cluster.status.instances.clone(), rollout, Vec::new(), now)
+    with_rollout(cluster, cluster.status.instances.clone(), rollout, Vec::new(), false, now)
 }
 
 fn with_rollout(
@@ -173,11 +174,12 @@ fn with_rollout(
     instances: Vec<InstanceStatus>,
     rollout: RolloutStatus,
     exposure: Vec<DesiredCondition>,
+    is_stopped: bool,
     now: Timestamp,
 ) -> MysqlClusterStatus {
     let (truth, reason, message) = match (&rollout.problem, rollout.progress.as_deref()) {
         (Some(problem), _) => (Truth::False, problem.reason.as_str(), problem.message.as_str()),
-        (None, Some("stopped")) => {
+        (None, _) if is_stopped => {
             (Truth::True, members::STOPPED, "the servers are shut down, and their volumes are kept")
         }
         (None, Some(progress)) => (Truth::False, "InProgress", progress),

@@ -37,7 +37,8 @@ use crate::{
             nodes::Nodes,
             plan::{Step, size_for_new_claim},
             protocol::{self, Accounts, CloneRequest, Initialize, Phase, Report},
-            state::{Instance, State},
+            role::State,
+            state::Instance,
         },
         model::id::ServerAddr,
     },
@@ -57,6 +58,14 @@ pub(super) enum Failure {
     /// A failure that a retry is expected to fix.
     #[error("{0}")]
     Transient(String),
+}
+
+impl Failure {
+    /// Checks whether `step` has exceeded a ResourceQuota that retained claims use too.
+    pub(super) fn is_storage_quota(&self, step: &Step) -> bool {
+        matches!(step, Step::CreateClaim(_) | Step::Expand(..))
+            && matches!(self, Self::Lasting(problem) if problem.cause == Cause::QuotaExceeded)
+    }
 }
 
 impl From<CallError> for Failure {
@@ -138,7 +147,8 @@ impl Executor<'_> {
     }
 
     /// Deletes the pods and the retained claims that are no longer needed, and updates the metadata of the others.
-    pub(super) async fn clean_up(&self) -> Result<(), Failure> {
+    /// `no_quota` means that a ResourceQuota has just refused a claim.
+    pub(super) async fn clean_up(&self, no_quota: bool) -> Result<(), Failure> {
         let pending = self.target.filter(|target| self.cluster.rollout.revision.as_ref() != Some(&target.name));
         let pending = pending.map(|target| super::pod::check_name(self.cluster, target));
         for check in self.observed.checks.iter().filter(|check| Some(&check.name) != pending.as_ref()) {
@@ -150,11 +160,8 @@ impl Executor<'_> {
         for (_, pod) in self.observed.pods.iter().filter(|(number, pod)| unwanted(number) && !pod.state.deleting) {
             self.delete::<Pod, _>(Some(pod)).await?;
         }
-        let problem = self.cluster.rollout.problem.as_ref();
-        let no_quota =
-            problem.is_some_and(|it| it.reason == Cause::QuotaExceeded.to_string() && it.message.contains("Claim"));
         for number in retained::expired(self.observed, no_quota, Timestamp::now()) {
-            if !self.state.spec.paused && (self.state.is_writable() || no_quota) {
+            if !self.state.spec.paused && (self.state.is_serving() || no_quota) {
                 self.check_leadership()?;
                 self.delete::<PersistentVolumeClaim, _>(self.observed.claims.get(&number)).await?;
                 self.announce(&Step::DeleteClaim(number));
@@ -399,4 +406,18 @@ impl Executor<'_> {
 
 fn required(revision: Option<&RevisionStatus>) -> Result<&RevisionStatus, Failure> {
     revision.ok_or_else(|| Failure::Transient("the instance has no revision".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_quota_that_refuses_a_claim_frees_retained_claims() {
+        let failure = |cause, message: &str| Failure::from(Problem::new(cause, message));
+        assert!(failure(Cause::QuotaExceeded, "").is_storage_quota(&Step::CreateClaim(1)));
+        assert!(failure(Cause::QuotaExceeded, "").is_storage_quota(&Step::Expand(1, 1)));
+        assert!(!failure(Cause::QuotaExceeded, "Claim").is_storage_quota(&Step::CreatePod(1)));
+        assert!(!failure(Cause::RequestRejected, "Claim").is_storage_quota(&Step::CreateClaim(1)));
+    }
 }

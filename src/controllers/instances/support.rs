@@ -35,7 +35,7 @@ pub(super) struct Support {
     /// The first problem with any of these objects. The running servers keep their current certificate and accounts.
     pub(super) problem: Option<Problem>,
     /// Whether the Secret with the servers' certificate, which every pod mounts, exists and was created by Baton.
-    has_certificate: bool,
+    pub(super) has_certificate: bool,
     inputs: Value,
     read_at: Instant,
 }

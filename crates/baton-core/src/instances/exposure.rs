@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    nodes::Nodes,
-    state::{Instance, State},
-};
+use super::{nodes::Nodes, role::State, state::Instance};
 
 /// A part of the Kubernetes cluster that can fail as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +32,7 @@ fn verdict(survives: Option<bool>, reason: &'static str, message: impl Into<Stri
 #[must_use]
 pub fn predict(state: &State, nodes: &Nodes, domain: Domain) -> Verdict {
     let working: Vec<_> = state.instances.iter().filter(|instance| instance.works()).collect();
-    if !state.is_writable() || !working.iter().any(|instance| instance.is_primary()) {
+    if !state.is_serving() || !working.iter().any(|instance| instance.is_primary()) {
         return verdict(None, "NoWritablePrimary", "the cluster has no writable primary");
     }
     let place = |instance: &Instance| match domain {
@@ -49,7 +46,7 @@ pub fn predict(state: &State, nodes: &Nodes, domain: Domain) -> Verdict {
     };
     for name in places {
         // A lagging semi-sync replica counts too, because a failover must be able to stop it.
-        let counts = |it: &&Instance| it.works() || it.server.as_ref().is_some_and(|server| server.listed);
+        let counts = |it: &&Instance| it.works() || state.failover_needs(it);
         let lost: Vec<_> = state.instances.iter().filter(counts).filter(|it| place(it) == Some(name)).collect();
         let left = working.iter().filter(|it| place(it) != Some(name)).count();
         if let Some((reason, effect)) = effect(state, domain, &lost, left) {
@@ -84,13 +81,13 @@ fn has_all_operators(nodes: &Nodes, domain: Domain, name: &str) -> bool {
 
 /// Returns the condition's reason and a description of the harm if the instances `lost` fail and `left` others remain.
 fn effect(state: &State, domain: Domain, lost: &[&Instance], left: usize) -> Option<(&'static str, &'static str)> {
-    let acks = state.spec.acks;
+    let acks = state.acks();
     let has_primary = lost.iter().any(|instance| instance.is_primary());
-    let semi_sync = lost.iter().filter(|it| !it.is_primary() && it.server.as_ref().is_some_and(|it| it.listed)).count();
+    let semi_sync = lost.iter().filter(|it| !it.is_primary() && state.failover_needs(it)).count();
     // A failover also cannot stop the semi-sync replicas that are already down, wherever they run.
     let is_down = |it: &&Instance| it.server.as_ref().is_some_and(|it| it.listed && !it.primary && !it.responds);
     let down = state.instances.iter().filter(is_down).filter(|it| lost.iter().all(|lost| lost.number != it.number));
-    let waits = acks > 0 && state.primary().is_some_and(|primary| primary.wait_count >= acks);
+    let waits = acks > 0 && state.is_durable();
     Some(match () {
         () if left <= acks && lost.len() == 1 => (
             "TooFewInstances",

@@ -22,7 +22,8 @@ pub use self::storage::size_for_new_claim;
 use super::{
     cause::{Cause, Problem},
     nodes::Nodes,
-    state::{Instance, Membership, Record, Revision, State},
+    role::{Role, State},
+    state::{self, Instance, Membership, Record, Revision},
 };
 use crate::model::{id::ServerAddr, version::Version};
 
@@ -101,19 +102,24 @@ pub struct Plan {
     /// Whether the replacement for a crowded instance did not get a better node either.
     #[doc(hidden)]
     pub spreading_failed: bool,
+    /// The name of the instance to persist as the new head of a standby.
+    #[doc(hidden)]
+    pub head: Option<String>,
 }
 
-/// Plans the next changes, without regard to nodes.
+/// Plans the next changes of a cluster without a source, without regard to nodes.
 #[must_use]
-pub fn plan(state: &State) -> Plan {
-    plan_on(state, &Nodes::default())
+pub fn plan(state: &state::State) -> Plan {
+    plan_on(&State::new(state.clone(), Role::Primary, None), &Nodes::default())
 }
 
 /// Plans the next changes.
 #[doc(hidden)]
 #[must_use]
 pub fn plan_on(state: &State, nodes: &Nodes) -> Plan {
+    let retain = |number: &u32| Step::RetainClaim(*number, "the standby has copied its source again".to_owned());
     let mut plan = Plan {
+        steps: state.retired.iter().map(retain).collect(),
         records: state.instances.iter().map(|instance| (instance.number, instance.record.clone())).collect(),
         faults: faults::find(state),
         ..Plan::default()

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::model::{id::ServerAddr, version::Version};
 
-/// Everything that one plan is based on.
+/// The inputs of one plan that do not depend on the role of the cluster.
 #[derive(Debug, Clone)]
 pub struct State {
     /// Name of the cluster, which is the prefix of the instances' names.

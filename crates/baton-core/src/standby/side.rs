@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::report::Reason;
 use crate::model::gtid::GtidSet;
 
 /// The state of one side, which it persists and publishes.
@@ -99,6 +100,15 @@ impl Side {
     #[must_use]
     pub fn holds_term(&self) -> bool {
         self.term.holder == self.id
+    }
+
+    /// Adds the reason why this side is not ready, if it is a standby that does not follow at all.
+    #[must_use]
+    pub fn with_obstacle(self, reason: Option<Reason>) -> Self {
+        use Reason::{ApplyFailed, Diverged, FellBehind, SourceTooNew, SourceUnavailable, WrongSource};
+        let blocking = [SourceUnavailable, WrongSource, SourceTooNew, FellBehind, Diverged, ApplyFailed];
+        let reason = reason.filter(|reason| self.phase == Phase::Standby && blocking.contains(reason));
+        Self { obstacle: reason.map(|reason| reason.to_string()), ..self }
     }
 
     /// Returns the next state. The caller must persist it before any server or the other side sees it.

@@ -40,6 +40,8 @@ type Verdict = Result<(&'static str, String), Obstacle>;
 /// Follows the lag over time.
 #[derive(Debug, Default)]
 pub(super) struct Gauge {
+    /// The reason of the last condition, if that was false.
+    pub(super) problem: Option<Reason>,
     /// The exact lag of a standby, and the number of transactions that it is known to lack.
     pub(super) lag_s: Option<u64>,
     pub(super) missing: Option<u64>,
@@ -82,6 +84,7 @@ impl Gauge {
         let has_finding = inputs.cluster.source.as_ref().is_some_and(Source::is_import)
             && side.phase == Phase::Primary
             && verdict.is_err();
+        self.problem = None;
         if inputs.state.spec.stopped && !has_finding {
             let message = "the instances are stopped, so this side neither follows nor changes its role";
             return DesiredCondition::new(STANDBY_READY, Truth::Unknown, STOPPED, message);
@@ -89,11 +92,23 @@ impl Gauge {
         match verdict {
             Ok((reason, message)) => DesiredCondition::new(STANDBY_READY, Truth::True, reason, &message),
             Err(Obstacle { reason, mut message }) => {
+                self.problem = Some(reason);
                 message.extend(export_failure.map(|error| format!("; failed to export them: {error}")));
                 message.extend(recopy::delay(inputs, status).map(|why| format!("; the new copy waits {why}")));
                 DesiredCondition::new(STANDBY_READY, Truth::False, &reason.to_string(), &message)
             }
         }
+    }
+
+    /// Returns the condition of a new cluster that cannot tell whether the other side is already the primary.
+    pub(super) fn undecided(&mut self, inputs: &Inputs<'_>, routes: &Routes) -> Option<DesiredCondition> {
+        self.problem = None;
+        inputs.cluster.source.as_ref()?;
+        let failure = routes.problem.as_ref().or_else(|| inputs.reports().find_map(|it| it.source_failure.as_ref()))?;
+        let message =
+            format!("Baton must know whether the other side has data before it creates this cluster: {failure}");
+        self.problem = Some(Reason::SourceUnavailable);
+        Some(DesiredCondition::new(STANDBY_READY, Truth::False, &Reason::SourceUnavailable.to_string(), &message))
     }
 
     fn measure(&mut self, inputs: &Inputs<'_>, follows: bool, status: &StandbyStatus, now: Timestamp) {
@@ -226,14 +241,6 @@ impl Gauge {
     }
 }
 
-/// Returns the condition of a new cluster that cannot tell whether the other side is already the primary.
-pub(super) fn undecided(inputs: &Inputs<'_>, routes: &Routes) -> Option<DesiredCondition> {
-    inputs.cluster.source.as_ref()?;
-    let failure = routes.problem.as_ref().or_else(|| inputs.reports().find_map(|it| it.source_failure.as_ref()))?;
-    let message = format!("Baton must know whether the other side has data before it creates this cluster: {failure}");
-    Some(DesiredCondition::new(STANDBY_READY, Truth::False, &Reason::SourceUnavailable.to_string(), &message))
-}
-
 /// Checks that the source of a finished import has committed nothing since. A finding stays when the source or
 /// this cluster is stopped.
 fn imported(inputs: &Inputs<'_>) -> Verdict {
@@ -341,7 +348,11 @@ mod tests {
         let (mut state, mut status) = (writable_state(Vec::new()), cluster.status.standby.clone().unwrap());
         state.spec.stopped = true;
         let inputs = Inputs { cluster: &cluster, state: &state, view: None };
-        Gauge::default().describe(&inputs, (&Routes::default(), None), None, &mut status, Timestamp::UNIX_EPOCH).reason
+        let mut gauge = Gauge { problem: Some(Reason::Lagging), ..Gauge::default() };
+        let reason =
+            gauge.describe(&inputs, (&Routes::default(), None), None, &mut status, Timestamp::UNIX_EPOCH).reason;
+        assert_eq!(gauge.problem.map_or(STOPPED.to_owned(), |it| it.to_string()), reason);
+        reason
     }
 
     #[test]

@@ -8,7 +8,10 @@ use crate::{
     backup::standby::event_hash,
     controllers::model::is_finished,
     core::{
-        instances::state::{Instance, Membership, State},
+        instances::{
+            role::State,
+            state::{Instance, Membership},
+        },
         model::{gtid::GtidSet, id::ServerAddr},
         standby::{
             feed::is_related,

@@ -1,27 +1,19 @@
 //! Converts between `status.standby` and the core's types. Performs no IO.
 
-use super::super::spec::Cluster;
+use super::super::{engine_view::EngineView, spec::Cluster};
 use crate::{
     api::{
         MysqlClusterStatus,
-        mysql_cluster::standby::{self as wire, ANNOTATION_RECOPY, STANDBY_READY, StandbyStatus},
+        mysql_cluster::standby::{self as wire, ANNOTATION_RECOPY, StandbyStatus},
     },
-    core::standby::{
-        report::Reason,
-        side::{Phase, Side, Term},
-        topology::Mode,
+    core::{
+        instances::role::Role,
+        standby::{
+            side::{Phase, Side, Term},
+            topology::Mode,
+        },
     },
 };
-
-/// The reasons with which a standby does not follow at all.
-const BLOCKING: [Reason; 6] = [
-    Reason::SourceUnavailable,
-    Reason::WrongSource,
-    Reason::SourceTooNew,
-    Reason::FellBehind,
-    Reason::Diverged,
-    Reason::ApplyFailed,
-];
 
 /// Checks whether no recovery may make a server writable.
 pub(crate) fn is_read_only(status: &StandbyStatus) -> bool {
@@ -38,6 +30,24 @@ pub(crate) fn mode(cluster: &MysqlClusterStatus) -> Option<Mode> {
             status.head.clone().filter(|_| opens).map(Mode::Opening)
         }
         _ => Some(Mode::Standby(status.head.clone())),
+    }
+}
+
+/// Returns the role of the cluster for the planner.
+pub(in super::super) fn role(cluster: &Cluster, view: Option<&EngineView>) -> Role {
+    let has_ready_head = |view: &EngineView| {
+        let policy = &view.state.policy;
+        let head = view.primary().filter(|(addr, _)| policy.head() == Some(addr));
+        policy.instances.standby == mode(&cluster.status) && head.is_some_and(|(_, seen)| seen.channels.is_empty())
+    };
+    match cluster.side().map(|side| (side.phase, side.wants_primary)) {
+        None if cluster.source.is_some() => Role::Undecided,
+        None | Some((Phase::Primary, true)) => Role::Primary,
+        Some((Phase::Primary | Phase::Demoting, _)) => Role::Demoting,
+        Some((Phase::Copying, _)) => Role::Copying,
+        Some((Phase::Standby | Phase::Promoting, _)) => {
+            Role::Standby { head_is_ready: view.is_some_and(has_ready_head) }
+        }
     }
 }
 
@@ -58,10 +68,8 @@ pub(super) fn side(status: &StandbyStatus, cluster: &Cluster) -> Side {
     };
     // A set that cannot be parsed becomes the empty one, which no server has.
     let gtids = status.final_gtids.as_ref().map(|text| text.parse().unwrap_or_default());
-    let ready = cluster.status.conditions.iter().find(|it| it.type_ == STANDBY_READY && it.status == "False");
-    let blocks = |reason: &String| phase == Phase::Standby && BLOCKING.iter().any(|it| it.to_string() == *reason);
     Side {
-        obstacle: ready.map(|it| it.reason.clone()).filter(blocks),
+        obstacle: None,
         id: status.id.clone(),
         phase,
         term: Term { number: status.term, holder: status.holder.clone(), gtids },
@@ -88,5 +96,34 @@ pub(super) fn render(side: &Side, cluster: &Cluster) -> StandbyStatus {
         final_gtids: side.term.gtids.as_ref().map(ToString::to_string),
         events: side.events.as_ref().map(|events| events.iter().cloned().collect()),
         ..cluster.status.standby.clone().unwrap_or_else(first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn role_of(wanted: &str, phase: Option<&str>) -> Role {
+        let object = json!({
+            "metadata": { "name": "shop", "namespace": "prod", "uid": "1" },
+            "spec": {
+                "instances": { "image": "mysql:8.4", "storage": { "size": "20Gi" } },
+                "standby": { "role": wanted, "server": { "host": "east.example.com", "secretName": "link" } },
+            },
+            "status": { "standby": phase.map(|phase| json!({ "id": "1", "term": 1, "phase": phase })) },
+        });
+        role(&Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap(), None)
+    }
+
+    #[test]
+    fn role_is_primary_only_if_both_the_spec_and_the_status_have_it() {
+        assert_eq!(role_of("Primary", Some("Primary")), Role::Primary);
+        assert_eq!(role_of("Primary", None), Role::Undecided);
+        assert_eq!(role_of("Primary", Some("Copying")), Role::Copying);
+        assert_eq!(role_of("Primary", Some("Promoting")), Role::Standby { head_is_ready: false });
+        assert_eq!(role_of("Primary", Some("Demoting")), Role::Demoting);
+        assert_eq!(role_of("Standby", Some("Primary")), Role::Demoting);
     }
 }

@@ -7,7 +7,8 @@ use crate::{
     instances::{
         cause::{Cause, Problem},
         protocol::Phase,
-        state::{Data, Instance, Membership, Server, State},
+        role::{Role, State},
+        state::{Data, Instance, Membership, Server},
     },
     maintain::rebuild::donor::can_clone,
     model::id::ServerAddr,
@@ -23,7 +24,7 @@ pub(super) fn admit(state: &State, plan: &mut Plan) {
     }
     // A read-only primary needs full members as semi-sync replicas before it can become writable. They cannot catch up
     // first, because only the recovery that makes the primary writable starts their replication.
-    let needed = state.spec.standalone && state.primary().is_some() && !state.is_writable();
+    let needed = state.spec.standalone && state.primary().is_some() && !state.is_serving();
     let ready =
         |server: &Server| server.primary || server.caught_up || needed && server.responds && server.errant.is_none();
     for instance in &state.instances {
@@ -53,10 +54,12 @@ fn is_started(instance: &Instance) -> bool {
 /// Admits all instances with data in one status update, so that the engine never picks the primary from a subset.
 ///
 /// Any of them may have the last commits. The planner therefore waits for an instance that does not start, unless the
-/// persisted set of semi-sync replicas lets the engine prove that the instance is not needed.
+/// persisted set of semi-sync replicas lets the engine prove that the instance is not needed. A standby needs
+/// no proof, because its source has every commit.
 fn admit_all(state: &State, plan: &mut Plan) {
     let with_data: Vec<_> = state.active().filter(|one| one.had_data() && one.claim.is_some()).collect();
-    let dispensable = |instance: &Instance| state.has_membership && plan.fault_age_ms(instance) >= Some(START_WAIT_MS);
+    let may_skip = state.has_membership || state.is_standby();
+    let dispensable = |instance: &Instance| may_skip && plan.fault_age_ms(instance) >= Some(START_WAIT_MS);
     let complete = with_data.iter().all(|instance| is_started(instance) || dispensable(instance));
     if complete && with_data.iter().any(|instance| is_started(instance)) {
         with_data.into_iter().for_each(|instance| plan.set_membership(instance, Membership::Member));
@@ -68,7 +71,8 @@ fn admit_all(state: &State, plan: &mut Plan) {
 /// # Errors
 /// The cluster has had data, which an empty server must not replace, or the spec names existing accounts.
 pub(super) fn may_initialize(state: &State) -> Result<(), Problem> {
-    if state.had_primary || state.retained > 0 || state.instances.iter().any(Instance::had_data) {
+    let was_used = state.had_primary || state.retained > 0 || state.is_standby();
+    if was_used && state.role != Role::Copying || state.instances.iter().any(Instance::had_data) {
         let message = "no instance has the cluster's data, and Baton does not replace it with an empty database; \
              restore the volumes, or delete the MysqlCluster and its PersistentVolumeClaims to start again";
         return Err(Problem::new(Cause::DataLost, message));
@@ -99,7 +103,7 @@ pub(super) fn provide_data(state: &State, plan: &mut Plan) {
     // Always the lowest number, so that a repeated plan cannot initialize a second server. A leaving instance may have
     // been initialized, so it counts until its claim is deleted.
     let first = state.instances.first().filter(|instance| instance.record.membership != Membership::Leaving);
-    let first = first.filter(|instance| waits_for_data(state, instance, plan));
+    let first = first.filter(|instance| state.role != Role::Undecided && waits_for_data(state, instance, plan));
     plan.steps.extend(first.map(|instance| Step::Bootstrap(instance.number)));
 }
 

@@ -4,7 +4,8 @@ use super::{Plan, Step, join, revision};
 use crate::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
-    state::{Data, Instance, Membership, State},
+    role::State,
+    state::{Data, Instance, Membership},
 };
 
 /// Time for which an instance whose manager does not respond is assumed to have received data, in milliseconds.
@@ -25,7 +26,7 @@ pub(super) fn run(state: &State, plan: &mut Plan) {
         let number = instance.number;
         let has_revision = plan.records.get(&number).is_some_and(|record| record.revision.is_some());
         // A leaving instance may still be a semi-sync replica. A failover needs its pod to compare its GTID set.
-        let needed = !leaving || !state.is_writable();
+        let needed = !leaving || !state.is_serving();
         match (&instance.claim, &instance.pod) {
             (_, Some(pod)) if pod.ended && !pod.deleting => {
                 plan.steps.push(Step::DeletePod(number, "it has terminated"))
@@ -112,11 +113,13 @@ fn stop_replicas(state: &State, plan: &mut Plan) {
     }
     for instance in &state.instances {
         let server = instance.server.as_ref();
-        let released = state.is_writable() && server.is_none_or(|server| !server.promotable && !server.listed);
+        let released = state.is_serving() && server.is_none_or(|it| !it.promotable) && !state.failover_needs(instance);
         match instance.record.membership {
             Membership::Pending => delete_pod(instance, plan),
             Membership::Member => plan.set_membership(instance, Membership::Joining),
-            _ if released && state.can_spare(instance) => return plan.set_membership(instance, Membership::Pending),
+            _ if released && !state.commits_need(instance) => {
+                return plan.set_membership(instance, Membership::Pending);
+            }
             _ => {}
         }
     }

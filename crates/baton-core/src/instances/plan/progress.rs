@@ -1,11 +1,12 @@
 //! Summarizes a plan for the status.
 
-use super::{Plan, Step, rollout, scale};
+use super::{Plan, rollout, scale};
 use crate::instances::{
     cause::Cause,
     nodes::Nodes,
     protocol::Phase,
-    state::{Errant, Instance, Membership, Pod, State, Switchover},
+    role::State,
+    state::{Errant, Instance, Membership, Pod, Switchover},
 };
 
 /// Time after which a usually transient fault is reported as a problem, in milliseconds.
@@ -15,6 +16,8 @@ const PENDING_MS: u64 = 20_000;
 /// Grace time while Kubernetes is starting the pod, in milliseconds. A node autoscaler, an image pull or a volume
 /// attachment can take minutes.
 const STARTING_MS: u64 = 900_000;
+/// The progress while the primary or the head moves.
+pub(super) const SWITCHING: &str = "switching over";
 
 /// Sets the plan's count of updated instances, its progress and, if there is none yet, its problem.
 pub(super) fn describe(state: &State, nodes: &Nodes, plan: &mut Plan) {
@@ -53,19 +56,16 @@ fn is_lasting(nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
 
 fn progress(state: &State, nodes: &Nodes, plan: &Plan) -> Option<String> {
     if state.spec.stopped {
-        let running = state.instances.iter().any(|instance| instance.pod.is_some());
-        return Some(if running { "stopping" } else { "stopped" }.to_owned());
+        return Some(if state.is_stopped() { "stopped" } else { "stopping" }.to_owned());
     }
     let complete = plan.updated == state.spec.count && plan.records.len() == state.spec.count;
-    let durable = state.primary().is_some_and(|primary| primary.writable && primary.wait_count >= state.spec.acks);
+    let durable = state.is_durable();
     if complete && durable {
         return None;
     }
-    let switching =
-        state.switchover == Switchover::Running || plan.steps.iter().any(|it| matches!(it, Step::SwitchOver(_)));
     let activities = state.instances.iter().filter_map(|instance| activity(state, nodes, instance, plan));
     Some(match activities.min_by_key(|(rank, _)| *rank) {
-        _ if switching => "switching over".to_owned(),
+        _ if *state.awaited_switchover() == Switchover::Running => SWITCHING.to_owned(),
         Some((_, activity)) => activity,
         None if plan.target.is_none() && plan.problem.is_none() => "checking the image and options".to_owned(),
         None if state.spec.paused => "paused".to_owned(),

@@ -4,7 +4,8 @@ use super::{Plan, Step, rollout};
 use crate::instances::{
     cause::Cause,
     protocol::Phase,
-    state::{Errant, Instance, Membership, State},
+    role::State,
+    state::{Errant, Instance, Membership},
 };
 
 /// Number of retained claims up to which a replacement is not delayed.
@@ -20,14 +21,13 @@ const COMPARE_MS: u64 = 15_000;
 
 /// Starts to remove one broken replica. The next plan adds its replacement.
 pub(super) fn replace_broken(state: &State, plan: &mut Plan) {
-    let Some(primary) = state.primary() else { return };
-    let idle = primary.writable && plan.records.values().all(|record| record.membership != Membership::Leaving);
+    let idle = state.is_serving() && plan.records.values().all(|record| record.membership != Membership::Leaving);
     // Broken replicas can keep the primary from committing, or from becoming writable, until their replacements exist.
     // They are not deleted before that, because `finish` needs a writable primary.
-    let stuck = !primary.writable || primary.acking < primary.wait_count;
+    let stuck = state.primary().is_some() && state.is_stuck();
     // Transactions that a read-only primary lacks may be confirmed commits, so a replica with them must stay
     // promotable.
-    let ahead = |instance: &Instance| !primary.writable && plan.has_fault(instance, Cause::ErrantTransactions);
+    let ahead = |instance: &Instance| !state.is_serving() && plan.has_fault(instance, Cause::ErrantTransactions);
     let blocks = |instance: &Instance| stuck && (state.spec.standalone && !ahead(instance) || instance.is_stale());
     let due = |instance: &&Instance| (idle || blocks(instance)) && is_broken(state, instance, plan);
     let Some(broken) = state.active().find(due) else { return };
@@ -68,8 +68,7 @@ fn is_broken(state: &State, instance: &Instance, plan: &Plan) -> bool {
 /// claim, so the time grows with the number of retained claims, in case the damage recurs. It does not grow while
 /// writes depend on the replacement.
 fn confirmation_ms(state: &State) -> u64 {
-    let commits = state.primary().is_some_and(|primary| primary.writable && primary.acking >= primary.wait_count);
-    let surplus = if commits { state.retained.saturating_sub(RETAINED_FREELY) } else { 0 };
+    let surplus = if state.is_stuck() { 0 } else { state.retained.saturating_sub(RETAINED_FREELY) };
     CONFIRM_MS.min(state.spec.replace_after_ms) << (2 * surplus.min(6))
 }
 
@@ -99,8 +98,9 @@ pub(super) fn finish(state: &State, plan: &mut Plan) {
 /// keeps an unresponsive replica in the semi-sync membership until other replicas have its transactions.
 fn is_released(state: &State, instance: &Instance) -> bool {
     let server = instance.server.as_ref();
-    let released = server.is_none_or(|server| !server.responds || !server.promotable && !server.listed);
-    state.is_writable() && released && state.can_spare(instance) && !instance.is_exempt()
+    let released =
+        server.is_none_or(|server| !server.responds || !server.promotable && !state.failover_needs(instance));
+    state.is_serving() && released && !state.commits_need(instance) && !instance.is_exempt()
 }
 
 /// Checks whether to wait for the next probes, which may prove that the primary has all of the instance's transactions.

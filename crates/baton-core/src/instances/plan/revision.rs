@@ -4,8 +4,9 @@ use super::{Plan, Step, join, rollout};
 use crate::{
     instances::{
         cause::{Cause, Problem},
+        role::State,
         settings,
-        state::{Check, Instance, Membership, Revision, State},
+        state::{Check, Instance, Membership, Revision},
         upgrade,
     },
     model::version::Version,
@@ -20,7 +21,7 @@ pub(super) fn accept(state: &State, plan: &mut Plan) {
     }
     let target = plan.target.clone();
     for instance in state.active().filter(|instance| state.revision_of(instance).is_none()) {
-        if state.is_writable() && join::has_members(state) && instance.record.membership == Membership::Pending {
+        if state.is_serving() && join::has_members(state) && instance.record.membership == Membership::Pending {
             // The instance was removed from the status, but its claim was not marked as retained.
             plan.set_membership(instance, Membership::Leaving);
         } else if let Some(target) = target.as_ref().filter(|target| !rollout::is_too_new(instance, target)) {

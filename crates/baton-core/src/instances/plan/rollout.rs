@@ -1,11 +1,12 @@
 //! Rolling updates. One instance at a time gets the new revision, then its options, then a new pod if it needs one.
 //! Broken instances go first and the primary last.
 
-use super::{Plan, Step, scale};
+use super::{Plan, Step, progress::SWITCHING, scale};
 use crate::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
-    state::{Instance, Membership, Primary, Revision, State, Switchover},
+    role::{Role, State},
+    state::{Instance, Membership, Primary, Revision, Switchover},
     upgrade,
 };
 
@@ -56,7 +57,9 @@ pub(super) fn is_updated(instance: &Instance, revision: &Revision) -> bool {
 
 /// Plans the next step of the rolling update.
 pub(super) fn advance(state: &State, plan: &mut Plan) {
-    let Some(target) = plan.target.clone().filter(|_| state.switchover != Switchover::Running) else { return };
+    let Some(target) = plan.target.clone().filter(|_| *state.awaited_switchover() != Switchover::Running) else {
+        return;
+    };
     let updatable = |instance: &&Instance| {
         let intact = instance.had_data() && !plan.has_fault(instance, Cause::DataLost);
         intact && !is_too_new(instance, &target) && !is_being_upgraded(state, instance, &target, plan)
@@ -92,7 +95,7 @@ fn assign(state: &State, next: &Instance, target: &Revision, plan: &mut Plan) {
         if !next.is_exempt() && may_restart(state, next) {
             switch_over(state, plan);
         }
-    } else if state.is_writable() && (!next.works() || others_work(state, next)) {
+    } else if state.is_serving() && (!next.works() || others_work(state, next)) {
         plan.set_revision(next, &target.name);
     }
 }
@@ -127,7 +130,7 @@ fn is_down(state: &State, instance: &Instance, plan: &Plan) -> bool {
     let only = !state.active().any(|other| other.number != instance.number && other.had_data());
     // A read-only primary may be waiting for a replica that is too old to replicate from it.
     let older = |primary: &Primary| instance.version().is_some_and(|it| it.series() < primary.version.series());
-    let stranded = !instance.is_primary() && !state.is_writable() && state.primary().is_some_and(older);
+    let stranded = !instance.is_primary() && !state.is_serving() && state.primary().is_some_and(older);
     stranded || unresponsive && cannot_start(instance, plan) && (!instance.is_primary() || only || same_image)
 }
 
@@ -160,7 +163,7 @@ fn update(state: &State, instance: &Instance, target: &Revision, plan: &mut Plan
     if safe && instance.is_primary() && !in_place && !is_alone(state) {
         return switch_over(state, plan);
     }
-    let waits = instance.is_primary() && instance.works() && state.spec.manual;
+    let waits = instance.is_primary() && instance.works() && state.spec.manual && !state.is_standby();
     if safe && waits {
         plan.progress = Some(format!("waiting for pod {} to be deleted", state.name_of(instance)));
     }
@@ -168,14 +171,13 @@ fn update(state: &State, instance: &Instance, target: &Revision, plan: &mut Plan
     safe
 }
 
-/// Checks whether the cluster stays writable and durable while an instance restarts.
+/// Checks whether the cluster keeps serving and stays durable while an instance restarts.
 fn may_restart(state: &State, instance: &Instance) -> bool {
-    let durable = state.primary().is_some_and(|primary| primary.wait_count >= state.spec.acks);
     let complete = state.active().count() >= state.spec.count + usize::from(state.spec.surge);
-    let healthy = others_work(state, instance) && durable && complete;
+    let healthy = others_work(state, instance) && state.is_durable() && complete;
     let joining = instance.record.membership == Membership::Pending;
-    state.is_writable()
-        && state.can_spare(instance)
+    state.is_serving()
+        && !state.commits_need(instance)
         && (healthy || joining || !instance.works() && !instance.is_primary())
 }
 
@@ -184,7 +186,7 @@ fn is_alone(state: &State) -> bool {
 }
 
 /// Requests a switchover to an instance that matches the spec. Returns whether there is such an instance. The engine
-/// makes its own checks, and a refused switchover never turns into a failover.
+/// makes its own checks, and a refused switchover never turns into a failover. A standby moves its head instead.
 pub(super) fn switch_over(state: &State, plan: &mut Plan) -> bool {
     let fits = |instance: &&Instance| {
         let promotable = instance.server.as_ref().is_some_and(|server| server.promotable && !server.primary);
@@ -199,17 +201,26 @@ pub(super) fn switch_over(state: &State, plan: &mut Plan) -> bool {
             instance.server.as_ref().is_none_or(|server| !server.acks),
         )
     };
-    let to = state.active().filter(fits).min_by_key(rank).and_then(|instance| instance.pod.as_ref()?.address.clone());
-    match (&state.switchover, to) {
+    let to = state.active().filter(fits).min_by_key(rank);
+    let address = to.and_then(|instance| instance.pod.as_ref()?.address.clone());
+    match (&state.switchover, address) {
         (_, None) => {
             let message = "no other instance can be promoted; switch over by hand, or check spec.promotion";
             plan.report(Problem::new(Cause::SwitchoverFailed, message));
             return false;
         }
+        _ if state.is_standby() => {
+            plan.head = to.map(|instance| state.name_of(instance));
+            plan.progress = Some(SWITCHING.to_owned());
+        }
         _ if state.spec.manual => plan.progress = Some("waiting for a MysqlSwitchover".to_owned()),
         (Switchover::Failed(message), _) => plan.report(Problem::new(Cause::SwitchoverFailed, message)),
         (Switchover::Running, _) => {}
-        (Switchover::Idle, Some(to)) => plan.steps.push(Step::SwitchOver(to)),
+        (Switchover::Idle, Some(to)) => {
+            // A demotion needs the final transactions of this primary. The head moves afterward.
+            plan.steps.extend((state.role != Role::Demoting).then_some(Step::SwitchOver(to)));
+            plan.progress = Some(SWITCHING.to_owned());
+        }
     }
     true
 }

@@ -3,7 +3,10 @@
 use std::cmp::Reverse;
 
 use super::{Plan, Step, join, revision, rollout, storage};
-use crate::instances::state::{Instance, Membership, Record, State};
+use crate::instances::{
+    role::State,
+    state::{Instance, Membership, Record},
+};
 
 /// Adds the missing instances.
 pub(super) fn add(state: &State, plan: &mut Plan) {
@@ -36,7 +39,7 @@ fn replaces(state: &State, plan: &Plan) -> bool {
 /// the one additional instance too.
 fn surges(state: &State, plan: &Plan) -> bool {
     let spec = &state.spec;
-    let needed = spec.surge || spec.standalone && spec.acks > 0 && spec.count <= spec.acks + 1;
+    let needed = spec.surge || spec.standalone && state.acks() > 0 && spec.count <= state.acks() + 1;
     let Some(target) = plan.target.as_ref().filter(|_| needed && !replaces(state, plan)) else { return false };
     // The surge instance stays until the last restarted instance works again.
     let surged = state.active().count() > spec.count;
@@ -73,7 +76,7 @@ pub(super) fn remove_surplus(state: &State, plan: &mut Plan) -> bool {
     let moving = |instance: &Instance| plan.moving.contains(&instance.number);
     // An instance whose node is drained may come back before its replacement works.
     let dispensable = !instance.works() && (!moving(instance) || state.active().all(|it| it.works() || moving(it)));
-    let removable = !instance.had_data() || state.is_writable() && (others_work || dispensable);
+    let removable = !instance.had_data() || state.is_serving() && (others_work || dispensable);
     if removable {
         plan.set_membership(instance, Membership::Leaving);
     }

@@ -9,7 +9,8 @@ use super::{Plan, Step, join, revision, rollout};
 use crate::instances::{
     cause::Cause,
     nodes::{Node, Nodes, needs_every_instance},
-    state::{Instance, Membership, State, Switchover},
+    role::State,
+    state::{Instance, Membership, Switchover},
 };
 
 /// Time for which Baton waits for a node to come back or to be replaced, or for the scheduler, in milliseconds.
@@ -54,7 +55,7 @@ fn free<'a>(state: &State, nodes: &'a Nodes) -> impl Iterator<Item = (&'a String
 }
 
 fn has_no_spare(state: &State) -> bool {
-    state.spec.standalone && needs_every_instance(state.spec.count, state.spec.acks)
+    state.spec.standalone && needs_every_instance(state.spec.count, state.acks())
 }
 
 fn must_leave(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> bool {
@@ -138,13 +139,13 @@ fn is_misplaced(state: &State, nodes: &Nodes, old: &Instance, new: &Instance, pl
 pub(super) fn send_back(state: &State, nodes: &Nodes, plan: &mut Plan) {
     let steady = |instance: &Instance| instance.works() && nodes.node_of(instance).is_some_and(Node::is_available);
     let complete = state.instances.len() == state.spec.count && state.instances.iter().all(steady);
-    let idle = plan.steps.is_empty() && state.switchover == Switchover::Idle && state.is_writable();
+    let idle = plan.steps.is_empty() && *state.awaited_switchover() == Switchover::Idle && state.is_serving();
     let due = |instance: &&Instance| can_be_sent_back(nodes, instance) && nodes.spreads && complete && idle;
     let Some(instance) = crowded(state, nodes).filter(due) else { return };
     if has_no_spare(state) {
         // A restart would stop writes, so the next plan replaces the instance.
         plan.sent_back = Some(instance.number);
-    } else if state.can_spare(instance) {
+    } else if !state.commits_need(instance) {
         plan.sent_back = Some(instance.number);
         plan.steps.push(Step::DeletePod(instance.number, "it shares a node or zone with another instance"));
     }

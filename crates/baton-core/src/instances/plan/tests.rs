@@ -6,4 +6,5 @@ mod invariants;
 mod nodes;
 mod random;
 mod scenarios;
+mod standby;
 mod world;

@@ -178,3 +178,13 @@ fn two_primaries_that_are_demoted_at_once_need_an_accepted_loss() {
     let accepted_loss = Some(a.side.term.number);
     assert_eq!(phases(&settle([Site { accepted_loss, ..a }, b], true)), [Phase::Primary, Phase::Standby]);
 }
+
+#[test]
+fn only_a_standby_that_does_not_follow_publishes_its_obstacle() {
+    use crate::standby::report::Reason;
+    let side = Side::first("west", &Facts::default(), true, false);
+    let obstacle = |phase, reason| Side { phase, ..side.clone() }.with_obstacle(Some(reason)).obstacle;
+    assert_eq!(obstacle(Phase::Standby, Reason::Diverged).as_deref(), Some("Diverged"));
+    assert_eq!(obstacle(Phase::Standby, Reason::Lagging), None);
+    assert_eq!(obstacle(Phase::Primary, Reason::SourceUnavailable), None);
+}

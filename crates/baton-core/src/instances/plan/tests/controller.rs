@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     engine::{address, number},
+    standby::Side,
     world::{Disk, OUTSIDE, Pod, World, claim},
 };
 use crate::instances::{
     cause::{Cause, Problem},
-    plan::{Plan, Step, plan, size_for_new_claim},
+    nodes::Nodes,
+    plan::{Plan, Step, plan_on, size_for_new_claim},
     protocol::{CloneProgress, Phase, Report, Volume},
-    state::{self, Check, Data, Instance, Membership, Record, Revision, State, Switchover},
+    role::State,
+    state::{self, Check, Data, Instance, Membership, Record, Revision, Switchover},
 };
 
 /// The persisted part of the planner's state.
@@ -21,12 +24,14 @@ pub(super) struct Status {
     /// The cause of each fault, and the time at which it was first found.
     faults: BTreeMap<u32, (Cause, u64)>,
     pub(super) last_number: u32,
+    pub(super) side: Option<Side>,
+    pub(super) retired_through: Option<u32>,
 }
 
 impl World {
     pub(super) fn reconcile(&mut self) {
         let state = self.state();
-        self.plan = plan(&state);
+        self.plan = plan_on(&state, &Nodes::default());
         self.check_invariants(&state);
         if self.fails() {
             return;
@@ -64,7 +69,7 @@ impl World {
         let usable = self.disks.iter().filter(|(it, disk)| **it != OUTSIDE && !disk.retained && !disk.claim.deleting);
         let mut records: BTreeMap<_, _> = usable.map(|(number, _)| (*number, found.clone())).collect();
         records.extend(self.status.records.clone());
-        State {
+        let common = state::State {
             name: "shop".to_owned(),
             spec: self.spec.clone(),
             revisions: self.status.revisions.clone(),
@@ -76,7 +81,8 @@ impl World {
             has_membership: self.engine.listed.is_some(),
             switchover: if self.engine.switchover.is_some() { Switchover::Running } else { Switchover::Idle },
             engine: self.engine_view(),
-        }
+        };
+        State::new(common, self.role(), self.status.retired_through)
     }
 
     fn check_state(&self) -> Check {
@@ -136,6 +142,10 @@ impl World {
         let changed: Vec<_> =
             changed.map(|(number, it)| format!("{number} {:?} {:?}", it.membership, it.revision)).collect();
         changed.iter().for_each(|text| self.note(text));
+        let side = self.next_side(state);
+        if std::mem::replace(&mut self.status.side, side) != side {
+            self.note(&format!("side {side:?}"));
+        }
         let (Plan { records, faults, target, .. }, status) = (&self.plan, &mut self.status);
         status.records = records.clone();
         status.last_number = records.keys().copied().fold(state.last_number, u32::max);

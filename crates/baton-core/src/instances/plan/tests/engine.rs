@@ -43,7 +43,7 @@ impl World {
         self.engine.members.keys().copied().filter(running).collect()
     }
 
-    fn responds(&self, number: u32) -> bool {
+    pub(super) fn responds(&self, number: u32) -> bool {
         self.engine.members.contains_key(&number) && self.pods.get(&number).is_some_and(Pod::is_up)
     }
 
@@ -52,7 +52,7 @@ impl World {
     }
 
     /// Returns the responding servers that could replicate from `source`.
-    fn followers(&self, source: u32) -> Vec<u32> {
+    pub(super) fn followers(&self, source: u32) -> Vec<u32> {
         let Some(has) = self.data(source) else { return Vec::new() };
         let able = |number: &u32| {
             let data = self.data(*number).filter(|_| *number != source && self.responds(*number));
@@ -77,6 +77,9 @@ impl World {
             let members = self.status.records.iter().filter(|(_, record)| known(record));
             self.engine.members = members.map(|(number, record)| (*number, record.membership)).collect();
             self.engine.members.extend((!self.spec.standalone).then_some((OUTSIDE, Membership::Member)));
+        }
+        if let Some(side) = self.status.side {
+            return self.run_standby_engine(side);
         }
         self.engine.primary = self.engine.primary.or_else(|| self.identify());
         let Some(primary) = self.engine.primary.filter(|_| !self.engine.members.is_empty()) else {

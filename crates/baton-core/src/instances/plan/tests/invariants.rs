@@ -6,7 +6,8 @@
 use super::world::{Pod, World};
 use crate::instances::{
     plan::Step,
-    state::{Data, Instance, State},
+    role::State,
+    state::{Data, Instance},
 };
 
 impl World {
@@ -14,7 +15,7 @@ impl World {
         for step in &self.plan.steps {
             match *step {
                 Step::Bootstrap(_) => {
-                    let used = self.confirmed > 0 || self.disks.values().any(|disk| disk.claim.data != Data::Empty);
+                    let used = self.confirmed > 0 || self.current_disks().any(|disk| disk.claim.data != Data::Empty);
                     self.require(!used, "a cluster that has had data is bootstrapped");
                 }
                 Step::DeleteClaim(number) => self.check_deleted_claim(number),
@@ -25,6 +26,7 @@ impl World {
             }
         }
         self.check_unproven_revisions(state);
+        self.check_role(state);
     }
 
     fn check_deleted_claim(&self, number: u32) {

@@ -7,7 +7,8 @@ use crate::instances::{
     nodes::{Node, Nodes, Placement},
     plan::{Step, plan_on},
     protocol::Phase,
-    state::{Data, Instance, Membership, State},
+    role::State,
+    state::{Data, Instance, Membership},
 };
 
 /// Returns a cluster with one instance on each of the nodes in `placed`. The nodes `a`, `b` and `c` have their own

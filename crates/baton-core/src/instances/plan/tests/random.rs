@@ -1,6 +1,9 @@
 //! Random sequences of spec changes and faults.
 
-use super::world::{GIB, World, revision};
+use super::{
+    standby::Side,
+    world::{GIB, World, revision},
+};
 use crate::instances::state::{Instance, Membership};
 
 const SEEDS: u64 = 200;
@@ -45,8 +48,8 @@ impl World {
         let (number, fault) = (self.pick(&numbers), self.random(9));
         // Permanent damage is limited to one replica at a time, so that the data survives.
         let member = self.status.records.get(&number).is_some_and(|record| record.membership == Membership::Member);
-        let writable = self.state().is_writable() && self.engine.switchover.is_none();
-        let expendable = member && writable && self.engine.primary != Some(number) && !self.is_damaged();
+        let serves = self.state().is_serving() && self.engine.switchover.is_none();
+        let expendable = member && serves && self.engine.primary != Some(number) && !self.is_damaged();
         match fault {
             0 | 1 => self.crash(number),
             2 | 3 => self.delete_pod(number),
@@ -69,8 +72,8 @@ impl World {
         // An upgrade that is under way may still change the oldest image that the cluster accepts.
         for _ in 0..3 {
             let holder = self.engine.primary.and_then(|primary| self.data(primary));
-            let data = holder.or_else(|| self.disks.values().find_map(|disk| disk.data.as_ref()));
-            let newest = self.disks.values().filter_map(|disk| Some(disk.data.as_ref()?.version)).max();
+            let data = holder.or_else(|| self.current_disks().find_map(|disk| disk.data.as_ref()));
+            let newest = self.current_disks().filter_map(|disk| Some(disk.data.as_ref()?.version)).max();
             let version = if self.state().primary().is_some() { data.map(|data| data.version) } else { newest };
             let image = version.map_or(IMAGES[1].to_owned(), |version| version.to_string());
             self.spec.target = Ok(revision(&image, &[]));
@@ -89,14 +92,20 @@ impl World {
     }
 }
 
-fn run(seed: u64) {
+fn run(seed: u64, side: Option<Side>) {
     let mut world = World::new(3, IMAGES[0], seed);
+    world.status.side = side;
     world.note(&format!("seed {seed}"));
     world.failure_percent = world.pick(&[0, 10, 30]);
     if !seed.is_multiple_of(4) {
         world.run(40);
     }
     for _ in 0..8 {
+        match side.map(|_| world.random(12)) {
+            Some(0) => world.recopy(),
+            Some(1..=3) => world.change_sides(),
+            _ => {}
+        }
         if world.random(5) < 3 {
             world.change_spec()
         } else {
@@ -111,5 +120,10 @@ fn run(seed: u64) {
 
 #[test]
 fn cluster_stays_safe_and_converges_under_random_changes_and_faults() {
-    (0..SEEDS).for_each(run);
+    (0..SEEDS).for_each(|seed| run(seed, None));
+}
+
+#[test]
+fn standby_stays_safe_and_converges_also_with_new_copies_and_changes_of_sides() {
+    (0..SEEDS).for_each(|seed| run(seed, Some(Side::Copying)));
 }

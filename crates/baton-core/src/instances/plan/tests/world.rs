@@ -203,6 +203,11 @@ impl World {
         }
     }
 
+    /// Returns the disks without those of a standby's earlier copy.
+    pub(super) fn current_disks(&self) -> impl Iterator<Item = &Disk> {
+        self.disks.iter().filter(|(number, _)| !self.is_retired(**number)).map(|(_, disk)| disk)
+    }
+
     pub(super) fn data(&self, number: u32) -> Option<&Database> {
         self.disks.get(&number)?.data.as_ref()
     }
@@ -311,7 +316,7 @@ impl World {
             (Some(phase @ (Phase::Running | Phase::Waiting)), _) => return phase,
             _ if pod.config.contains_key("unknown") => return fail(pod, Cause::InvalidConfig),
             (Some(Phase::Bootstrapping), _) => {
-                let others = self.disks.values().any(|disk| disk.data.is_some() && !disk.claim.deleting);
+                let others = self.current_disks().any(|disk| disk.data.is_some() && !disk.claim.deleting);
                 self.require(!others && self.confirmed == 0, "a second database was created");
                 self.counts.bootstraps += 1;
                 (Phase::Starting, Database { version, position: 0, source: None, errant: false, corrupt: false })

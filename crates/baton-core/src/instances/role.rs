@@ -1,0 +1,110 @@
+//! The role of a cluster, and every question of the planner whose answer depends on it.
+
+use std::ops::{Deref, DerefMut};
+
+use super::state::{self, Instance, Switchover};
+
+/// The persisted role of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// The cluster has no source, or is the primary side.
+    Primary,
+    /// The cluster has a source, but no role yet. Its first server may have to be a copy.
+    Undecided,
+    /// The primary side stops its writes.
+    Demoting,
+    /// The cluster is a standby that needs a copy of its source.
+    Copying,
+    /// The cluster follows its source. Its read-only head has the place of the primary.
+    Standby {
+        /// Whether the engine follows the persisted head, and that replicates from no other instance.
+        head_is_ready: bool,
+    },
+}
+
+/// Everything that one plan is based on. It extends [`state::State`], which was released and cannot gain a field.
+#[derive(Debug, Clone)]
+pub struct State {
+    common: state::State,
+    pub(super) role: Role,
+    /// The claims of an earlier copy of the source that are not retained yet.
+    pub(super) retired: Vec<u32>,
+}
+
+impl State {
+    /// Creates the state. The instances up to `retired_through` have an earlier copy, and have left the cluster.
+    #[must_use]
+    pub fn new(mut common: state::State, role: Role, retired_through: Option<u32>) -> Self {
+        let retired = common.instances.extract_if(.., |instance| Some(instance.number) <= retired_through);
+        let retired = retired.filter(|it| it.claim.as_ref().is_some_and(|claim| !claim.deleting));
+        let retired = retired.map(|instance| instance.number).collect();
+        // An engine that still runs describes the earlier copy, which must not be cloned.
+        common.engine.take_if(|_| role == Role::Copying);
+        Self { common, role, retired }
+    }
+
+    /// Checks whether the cluster confirms no commits, and therefore has neither semi-sync nor switchovers.
+    pub(super) fn is_standby(&self) -> bool {
+        matches!(self.role, Role::Copying | Role::Standby { .. })
+    }
+
+    /// Checks whether the cluster does the work of its role: its primary is writable, or its head is ready.
+    #[must_use]
+    pub fn is_serving(&self) -> bool {
+        match self.role {
+            Role::Standby { head_is_ready } => head_is_ready && self.primary().is_some(),
+            _ => self.is_writable(),
+        }
+    }
+
+    /// Checks whether the instances have shut down as the spec asks.
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        self.spec.stopped && self.instances.iter().all(|instance| instance.pod.is_none())
+    }
+
+    /// Returns the number of semi-sync ACKs that a commit needs.
+    #[must_use]
+    pub fn acks(&self) -> usize {
+        if self.is_standby() { 0 } else { self.spec.acks }
+    }
+
+    /// Checks whether the cluster serves, and commits wait for as many ACKs as they need.
+    pub(super) fn is_durable(&self) -> bool {
+        self.is_serving() && self.primary().is_some_and(|primary| primary.wait_count >= self.acks())
+    }
+
+    /// Checks whether the cluster does not serve, or commits hang for lack of ACKs.
+    pub(super) fn is_stuck(&self) -> bool {
+        !self.is_serving() || !self.is_standby() && self.primary().is_some_and(|it| it.acking < it.wait_count)
+    }
+
+    /// Checks whether commits would hang without an instance.
+    pub(super) fn commits_need(&self, instance: &Instance) -> bool {
+        !self.is_standby() && !self.can_spare(instance)
+    }
+
+    /// Checks whether a failover needs an instance, because it is a persisted semi-sync replica.
+    pub(super) fn failover_needs(&self, instance: &Instance) -> bool {
+        !self.is_standby() && instance.server.as_ref().is_some_and(|server| server.listed)
+    }
+
+    /// Returns the state of the switchovers that a plan must wait for.
+    pub(super) fn awaited_switchover(&self) -> &Switchover {
+        if self.is_standby() { &Switchover::Idle } else { &self.switchover }
+    }
+}
+
+impl Deref for State {
+    type Target = state::State;
+
+    fn deref(&self) -> &Self::Target {
+        &self.common
+    }
+}
+
+impl DerefMut for State {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.common
+    }
+}
