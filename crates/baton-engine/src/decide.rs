@@ -80,17 +80,8 @@ pub struct Decision {
 #[must_use]
 pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let policy = &facts.desired.policy;
-    let topology = Topology::of(snapshot);
-    let mut analyses = analysis::analyse_topology(snapshot, policy, &topology);
-    if !policy.forbids_writes() {
-        return decide_on(snapshot, facts, &topology, analyses);
-    }
-    analyses.retain(|analysis| standby::applies(analysis, snapshot, policy));
-    standby::restrict(decide_on(snapshot, facts, &topology, analyses), snapshot, facts)
-}
-
-fn decide_on(snapshot: &Snapshot, facts: &Facts<'_>, topology: &Topology, mut analyses: Vec<Analysis>) -> Decision {
-    let policy = &facts.desired.policy;
+    let topology = &Topology::of(snapshot);
+    let mut analyses = analysis::analyse_topology(snapshot, policy, topology);
     // Ignore analyses of the server that is being promoted. Its intermediate states would be reported as problems.
     let promoted = facts.recovering.and_then(|record| record.new_primary.as_ref());
     analyses.retain(|analysis| Some(&analysis.server) != promoted);
@@ -132,7 +123,8 @@ fn decide_on(snapshot: &Snapshot, facts: &Facts<'_>, topology: &Topology, mut an
     };
     let mut view = view(snapshot, facts, topology, &analyses, readiness);
     explain(&mut view, &outlook.reasons);
-    Decision { view, next, record, outlook, put_off, calm, lost: failing }
+    let decision = Decision { view, next, record, outlook, put_off, calm, lost: failing };
+    if policy.forbids_writes() { standby::restrict(decision, snapshot, facts) } else { decision }
 }
 
 /// Classifies the failure of a primary as stalled commits, a dead process or no response.

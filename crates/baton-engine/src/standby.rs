@@ -6,31 +6,18 @@ use crate::{
     repair_plan::RepairPlan,
 };
 use baton_core::{
-    diagnose::analysis::{Analysis, Code},
     failover::request::Answer,
-    model::{policy::Policy, snapshot::Snapshot},
+    model::snapshot::Snapshot,
     report::{
         readiness::Readiness,
         status::{ClusterView, ConditionValue, Writer},
     },
-    standby::{
-        head,
-        topology::{self, Mode},
-    },
+    standby::topology::{self, Mode},
 };
 
 const STANDBY: &str = ClusterView::STANDBY;
 const REFUSAL: &str =
     "the cluster is a standby; Baton moves its head by itself, and `kubectl baton promote` makes it writable";
-
-/// Checks whether an analysis is meaningful. Most assume a primary that confirms commits.
-pub(crate) fn applies(analysis: &Analysis, snapshot: &Snapshot, policy: &Policy) -> bool {
-    let server = snapshot.servers.get(&analysis.server).and_then(|state| Some((state, state.last.as_ref()?)));
-    match analysis.code {
-        Code::ErrantTransactions => server.is_some_and(|(state, seen)| head::has_own_writes(state, seen)),
-        _ => policy.instances.standby == Some(Mode::Demoting) && analysis.calls_for_failover(),
-    }
-}
 
 /// Replaces the actions of a decision, and the parts of its view that assume a writable primary.
 pub(crate) fn restrict(mut decision: Decision, snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
@@ -81,12 +68,15 @@ fn describe(view: &mut ClusterView, snapshot: &Snapshot, facts: &Facts<'_>) {
 mod tests {
     use super::*;
     use crate::{
+        cluster_state::ClusterState,
         decide::decide,
         facts::{Desired, History},
+        what_if::predict_failure,
     };
     use baton_core::{
+        diagnose::analysis::analyse,
         model::{id::Epoch, observation::FailureKind},
-        testing::snapshot::{Cluster, policy},
+        testing::snapshot::{Cluster, addr, policy, transactions},
     };
 
     /// Decides after the state of the servers has lasted for some seconds. A user asks to make the primary writable.
@@ -125,5 +115,59 @@ mod tests {
         ["r1", "r2"].into_iter().for_each(|name| cluster.lose_source(name));
         assert!(matches!(decision(&mut cluster, Some(Mode::Demoting)).next, Next::Failover(_)));
         assert!(matches!(decision(&mut cluster, Some(Mode::Standby(None))).next, Next::Duties(_)));
+    }
+
+    /// Returns the analyses of a standby with one replica after `fault`, and checks that they start nothing.
+    fn reported(fault: impl Fn(&mut Cluster)) -> Vec<String> {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        let settings = &mut cluster.server("p").observation.settings;
+        (settings.read_only, settings.super_read_only) = (true, true);
+        cluster.look();
+        fault(&mut cluster);
+        let mut policy = policy();
+        policy.instances.standby = Some(Mode::Standby(None));
+        let Decision { next, view, outlook, lost, .. } = decision(&mut cluster, policy.instances.standby.clone());
+        assert!(matches!(next, Next::Duties(duties) if duties.is_empty()) && outlook.repairs.is_empty() && !lost);
+        let analyses = analyse(&cluster.look(), &policy);
+        assert!(analyses.len() == view.analyses.len() && !analyses.iter().any(|it| it.actionable()));
+        view.analyses.into_iter().map(|it| it.code).collect()
+    }
+
+    #[test]
+    fn standby_reports_the_problems_of_its_replicas_without_acting_on_them() {
+        assert!(reported(|_| {}).is_empty());
+        assert_eq!(reported(|it| it.server("r1").observation.full = true), ["DiskFull"]);
+        assert_eq!(reported(|it| it.fail("r1", FailureKind::Refused)), ["PrimarySingleReplicaDead"]);
+        let stop = |it: &mut Cluster| it.server("r1").observation.channels[0].applier_running = false;
+        assert_eq!(reported(stop), ["PrimarySingleReplicaNotReplicating"]);
+        let wait_for_acks = |it: &mut Cluster| {
+            it.semi_sync(1);
+            it.server("r1").observation.semi_sync.source = it.server("p").observation.semi_sync.source.take();
+        };
+        assert_eq!(reported(wait_for_acks), ["SemiSyncSourceOnReplica"]);
+    }
+
+    #[test]
+    fn replica_that_is_ahead_of_the_head_is_errant_only_with_its_own_writes() {
+        let with = |origin| {
+            reported(|cluster| {
+                let seen = &mut cluster.server("r1").observation;
+                seen.executed = seen.executed.union(&transactions(origin, 3));
+            })
+        };
+        assert!(with(9).is_empty());
+        assert_eq!(with(2), ["ErrantTransactions"]);
+    }
+
+    #[test]
+    fn predicted_failure_of_the_head_names_no_dead_primary() {
+        let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
+        cluster.server("p").observation.settings.read_only = true;
+        policy.instances.standby = Some(Mode::Standby(None));
+        let view = decision(&mut cluster, policy.instances.standby.clone()).view;
+        let state = ClusterState::new(cluster.look(), policy, History::default(), Some(view));
+        let predicted = predict_failure(&state, &addr("p")).unwrap();
+        assert!(predicted.analyses.is_empty() && predicted.would_promote.is_none());
+        assert_eq!(predicted.message, "another instance can follow the source");
     }
 }

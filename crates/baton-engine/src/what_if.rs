@@ -132,6 +132,7 @@ impl WhatIf<'_> {
                 return predict(readiness.reason, readiness.message.clone());
             }
             Next::Failover(analysis) => analysis,
+            _ if self.view.is_standby() => return predict(Reason::NotProven.name(), readiness.message.clone()),
             _ => return predict(Reason::NotProven.name(), self.missing_evidence()),
         };
         let (policy, epoch) = (&self.cluster_state.policy, self.view.epoch.next());

@@ -26,13 +26,13 @@ mod witness;
 
 use std::collections::BTreeSet;
 
+use self::{code::Roles, liveness::Liveness, unresponsive::Finding};
 pub use self::{
     code::{Act, Code, Row, Severity},
     evidence::Evidence,
     restart::receivers_to_restart,
     source_test::source_tests,
 };
-use self::{liveness::Liveness, unresponsive::Finding};
 use crate::{
     model::{
         id::ServerAddr,
@@ -43,6 +43,7 @@ use crate::{
         topology::Topology,
     },
     report::status::Role,
+    standby::topology::Mode,
 };
 
 /// One diagnosed problem.
@@ -143,6 +144,7 @@ pub fn analyse_topology(snapshot: &Snapshot, policy: &Policy, topology: &Topolog
     found.extend(primary::rivals(&cx));
     found.extend(structure::rings(&cx));
     suppress_actions(&mut found, policy);
+    found.retain_mut(|analysis| fit_to_role(analysis, policy));
     found.sort_by(|left, right| (left.code, &left.server).cmp(&(right.code, &right.server)));
     found
 }
@@ -185,6 +187,17 @@ fn suppress_actions(found: &mut [Analysis], policy: &Policy) {
         let all_others = !others.is_empty() && others.iter().all(|server| policy.exclusion_reason(server).is_some());
         analysis.skipped = policy.exclusion_reason(&analysis.server).is_some() || all_others;
     }
+}
+
+/// Returns whether an analysis applies to the cluster's role. A standby only reports it, so its action is disabled.
+fn fit_to_role(analysis: &mut Analysis, policy: &Policy) -> bool {
+    // A demotion needs a primary that has every confirmed commit.
+    let fails_over = policy.instances.standby == Some(Mode::Demoting) && analysis.calls_for_failover();
+    if !policy.forbids_writes() || fails_over {
+        return true;
+    }
+    analysis.act = Act::Nothing;
+    analysis.code.roles() == Roles::Any
 }
 
 /// Returns whether the receiver and the applier of a channel both run.

@@ -11,6 +11,7 @@ use crate::{
         observation::Observation,
         snapshot::{ServerState, extra},
     },
+    standby::head::has_own_writes,
     wording::counted,
 };
 
@@ -24,7 +25,7 @@ pub(super) fn analyse(
     let primary_addr = cx.topology.primary.as_ref().filter(|primary| *primary != addr)?;
     let primary = cx.snapshot.last(primary_addr)?;
     let both_write = cx.topology.co_primary(addr) == Some(primary_addr) && seen.settings.writable();
-    if both_write {
+    if both_write || cx.policy.forbids_writes() && !has_own_writes(state, seen) {
         return None;
     }
     let found = extra(seen, primary).unwrap_or_else(|| state.errant.clone());
