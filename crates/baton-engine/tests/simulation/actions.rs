@@ -273,10 +273,10 @@ impl RunningAction<'_> {
             Action::EnforceReplicationSettings { .. } => {}
             // Their binary logs have no files.
             Action::FlushBinaryLogs { .. } => {}
-            Action::StartReplication
-            | Action::StopReplication
-            | Action::DiscardRelayLog
-            | Action::SkipTransaction
+            Action::StartReplication => self.all([Statement::StartReceiver, Statement::StartApplier]).await?,
+            Action::StopReplication => self.stop_replication().await?,
+            Action::DiscardRelayLog => self.execute(Statement::ForgetSource).await?,
+            Action::SkipTransaction
             | Action::RestoreEvents { .. }
             | Action::DisableEvents { .. }
             | Action::InjectEmpty { .. }
@@ -291,6 +291,12 @@ impl RunningAction<'_> {
         let seen = self.probe().await?;
         self.stop_drained(&seen).await?;
         if seen.channels.is_empty() { Ok(()) } else { self.execute(Statement::ForgetSource).await }
+    }
+
+    async fn stop_replication(&mut self) -> Result<(), Failed> {
+        self.execute(Statement::StopReceiver).await?;
+        let received = self.probe().await?.total();
+        self.all([Statement::WaitApplied(received, self.left_ms() / 2), Statement::StopReplication]).await
     }
 
     async fn temporary(&mut self, change: Temporary) -> Result<(), Failed> {

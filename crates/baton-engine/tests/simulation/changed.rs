@@ -144,6 +144,7 @@ pub struct SpecChanges {
     pods: Option<BTreeMap<ServerAddr, ServerFacts>>,
     maintenance: BTreeSet<ServerAddr>,
     paused: bool,
+    standby: Option<baton_core::standby::topology::Mode>,
 }
 
 impl SpecChanges {
@@ -153,6 +154,7 @@ impl SpecChanges {
         }
         policy.maintenance.clone_from(&self.maintenance);
         policy.paused = self.paused;
+        policy.instances.standby.clone_from(&self.standby);
     }
 }
 
@@ -176,6 +178,7 @@ impl State {
             // Maintenance is specified by address, as in a real spec.
             maintenance: self.maintenance_server().map(|server| addr_of(server, 0)).into_iter().collect(),
             paused: self.api.paused,
+            standby: self.standby.and_then(|standby| standby.mode(self.api.epoch)),
         }
     }
 

@@ -26,6 +26,7 @@ pub fn always(state: &mut State) {
     epochs_grow(state);
     routed_was_opened(state);
     state.check_readiness_claim();
+    state.check_standby();
     if state.rebuilds.enabled {
         state.observe_rebuilds();
     }

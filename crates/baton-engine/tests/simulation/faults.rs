@@ -193,8 +193,9 @@ impl State {
         let newest = promoted
             .filter(|record| record.part == FailedRole::Primary && record.phase.promoted())
             .max_by_key(|record| record.epoch);
+        let first = self.standby.map_or(0, |standby| standby.head);
         let unrecorded = self.opened_unrecorded(newest.map_or(Epoch(0), |record| record.epoch));
-        unrecorded.unwrap_or_else(|| newest.and_then(|record| record.new_primary.as_ref()).map_or(0, index_of))
+        unrecorded.unwrap_or_else(|| newest.and_then(|record| record.new_primary.as_ref()).map_or(first, index_of))
     }
 
     fn target(&self, target: Target) -> usize {
@@ -250,7 +251,9 @@ impl State {
             Kind::ApiRefuses(_) | Kind::ApiFails(_) | Kind::WatchesLose(_) => (Vec::new(), Vec::new()),
         };
         self.log_event(|| format!("FAULT {kind:?} for {for_ms} ms: servers {servers:?}, operators {operators:?}"));
-        self.note_readiness_claim(kind, &servers);
+        if self.standby.is_none() {
+            self.note_readiness_claim(kind, &servers);
+        }
         let chosen = self.target(Target::Chosen);
         let important = servers.iter().any(|it| *it == chosen || *it == self.primary());
         let cause = match kind {

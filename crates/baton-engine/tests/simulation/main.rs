@@ -27,8 +27,8 @@ use world::{
     run::{self, run},
     scenario::{
         AIMED_FROM, CHANGED_FROM, DISCOVERY_FROM, ERRORS_FROM, INSTALLATIONS_FROM, JOBS_FROM, MORE_FROM, PAIRS_FROM,
-        REBUILDS_FROM, RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, STEPS_FROM, SWITCHED_FROM, Scenario, UNTUNED_FROM,
-        ZONED_FROM,
+        REBUILDS_FROM, RULED_FROM, SEMI_SYNC_FROM, STALLED_FROM, STANDBY_FROM, STEPS_FROM, SWITCHED_FROM, Scenario,
+        UNTUNED_FROM, ZONED_FROM,
     },
     sim::State,
     statements::{Response, Statement},
@@ -111,6 +111,18 @@ fn some_seeds_pass() {
     assert!(unanswered > 0, "no write had an unknown outcome");
     assert!(promises > 0, "I13 was checked only with the set-ups of real installations");
     assert!(stalled > 0, "no primary was replaced because its disk stalled");
+}
+
+#[test]
+fn standby_survives_faults_without_a_recovery_and_can_be_promoted() {
+    let mut moved = 0;
+    for seed in STANDBY_FROM..=STANDBY_FROM + SEEDS / 2 {
+        let outcome = run(seed, true);
+        assert!(outcome.failure.is_none(), "{}", failure_report(seed));
+        assert_eq!((outcome.failovers, outcome.reopened), (0, 1), "seed {seed}");
+        moved += usize::from(outcome.log.iter().any(|line| line.ends_with("is the head")));
+    }
+    assert!(moved > 5, "the head moved in only {moved} runs");
 }
 
 /// Returns a cluster whose primary was killed while a write waited for a semi-sync ACK, and has restarted.

@@ -200,6 +200,9 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
         asks: mpsc::channel(1).1,
     };
     let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
+    sim.with(|state| {
+        state.operators[process.operator].cluster_state = state.standby.map(|_| outputs.picture.subscribe())
+    });
     let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
     let engine = Cluster::new(key.clone(), &process.identity, Arc::clone(&ports), inputs, outputs).run();
     let mut tasks = Vec::new();

@@ -9,8 +9,9 @@ use super::{
     check,
     operator::operate,
     quarantine::Quarantine,
-    scenario::Scenario,
+    scenario::{STANDBY_FROM, Scenario},
     sim::{START_MS, Sim, pause},
+    standby,
 };
 
 /// Longest time after the last fault until clients can write, in milliseconds. It allows for the 30 s backoff after a
@@ -59,7 +60,7 @@ pub struct Outcome {
 
 /// Runs `seed`. The outcome includes the event log if `log` is set.
 pub fn run(seed: u64, log: bool) -> Outcome {
-    run_with(Scenario::draw(seed, log), observe)
+    if seed >= STANDBY_FROM { standby::run(seed, log) } else { run_with(Scenario::draw(seed, log), observe) }
 }
 
 /// Runs a scenario until `script` returns. The result of `script` is the reason why the cluster is not writable.

@@ -57,6 +57,8 @@ pub const UNTUNED_FROM: u64 = 160_000_000;
 pub const STEPS_FROM: u64 = 170_000_000;
 /// First seed in which those steps belong to a switchover between only two servers with managed semi-sync.
 pub const PAIRS_FROM: u64 = 180_000_000;
+/// First seed in which the cluster is a standby, which is promoted after the faults.
+pub const STANDBY_FROM: u64 = 190_000_000;
 
 /// Time before the first fault, in milliseconds. It lets the operators probe the servers and elect a leader.
 pub const WARM_MS: u64 = 2500;

@@ -15,8 +15,9 @@ use baton_core::{
     report::status::ClusterView,
     rules::{Rule, holds},
 };
+use baton_engine::cluster_state::ClusterState;
 use tokio::{
-    sync::{Notify, oneshot},
+    sync::{Notify, oneshot, watch},
     time::{Duration, Instant, sleep},
 };
 
@@ -31,6 +32,7 @@ use super::{
     readiness::ReadinessClaim,
     rebuilds::Rebuilds,
     server::Power,
+    standby::Standby,
     statements::{Response, Statement},
 };
 
@@ -49,6 +51,8 @@ pub struct OperatorState {
     pub gate: Arc<Gate>,
     pub leads: bool,
     pub view: Option<ClusterView>,
+    /// The state from which the head of a standby is chosen.
+    pub cluster_state: Option<watch::Receiver<Option<Arc<ClusterState>>>>,
     /// Servers that do not receive this operator's traffic.
     pub requests_dropped: BTreeSet<usize>,
     /// Servers whose traffic this operator does not receive.
@@ -96,6 +100,7 @@ pub struct State {
     pub ends_healthy: bool,
     pub changes: Changes,
     pub rebuilds: Rebuilds,
+    pub standby: Option<Standby>,
     /// Whether a server with a new disk may also lose its replication configuration.
     pub bare_wipes: bool,
     pub clients_stopped: bool,
@@ -135,6 +140,7 @@ impl State {
             ends_healthy: false,
             changes: Changes::default(),
             rebuilds: Rebuilds::default(),
+            standby: None,
             bare_wipes: false,
             clients_stopped: false,
             healed: false,

@@ -32,6 +32,7 @@ pub mod run;
 pub mod scenario;
 pub mod server;
 pub mod sim;
+pub mod standby;
 pub mod statements;
 pub mod step_faults;
 pub mod sweep;
