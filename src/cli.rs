@@ -7,11 +7,9 @@ mod import;
 mod instance;
 mod instance_pods;
 mod job;
-mod plugin;
 mod proxy;
 mod replay;
 mod repository;
-mod time;
 mod traces;
 
 use std::{
@@ -21,23 +19,23 @@ use std::{
     process::ExitCode,
 };
 
+use baton_convert::orchestrator::reload;
+use baton_plugin::{cli as plugin, cli::fail};
 use clap::{Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    api::crds,
-    controllers::routing::allowed::AllowedRoutes,
-    core::shards::SHARDS_MAX,
-    core::{election::Timing, report::printable},
+    controllers::shared::allowed_routes::AllowedRoutes,
+    core::{election::Timing, report::printable, shards::SHARDS_MAX},
     http::{backend::reload::Files, openapi},
-    import::orchestrator::reload,
     operator::{self, AppError, Settings, Sharding},
     telemetry::{
         logging::{self, Format, Level},
         monitoring,
     },
+    v1alpha1::crds,
 };
 
 /// Kubernetes operator for automatic failover of MySQL replication clusters.
@@ -333,10 +331,4 @@ impl Signals {
 /// Prints one line on standard output, with control characters escaped.
 fn print_line(text: &str) {
     let _ignored = writeln!(std::io::stdout(), "{}", printable::line(text));
-}
-
-/// Prints an error as one line on standard error, and returns `code` as the exit code.
-fn fail(error: &str, code: u8) -> ExitCode {
-    let _ignored = writeln!(std::io::stderr(), "error: {}", printable::line(error));
-    ExitCode::from(code)
 }

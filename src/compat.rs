@@ -1,4 +1,12 @@
-//! Names of earlier releases that the library keeps for existing programs. They are hidden from its documentation.
+//! Names and signatures of earlier releases that the library keeps for existing programs. Baton itself uses none of them.
+//!
+//! This file has the former names, which are hidden from the documentation. Its modules have the signatures with the
+//! frozen structs of [`crate::api`]. Each converts its arguments, and calls the code for the complete types.
+
+pub(crate) mod client;
+pub(crate) mod controllers;
+pub mod import;
+pub(crate) mod ui;
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -35,6 +43,11 @@ use crate::{
 };
 
 pub use crate::{controllers::routing::clients as routing, render as words};
+
+/// Converts a frozen struct to its complete type, or the reverse.
+fn convert<A: Clone + Into<B>, B>(given: &A) -> B {
+    given.clone().into()
+}
 
 /// The former location of [`crate::http_client`].
 pub mod hooks {

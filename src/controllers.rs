@@ -13,7 +13,6 @@ mod optional_kinds;
 pub(crate) mod proxy;
 pub mod quarantine;
 pub mod routing;
-pub(crate) mod shards;
 pub(crate) mod shared;
 pub(crate) mod tasks;
 pub(crate) mod users;

@@ -36,23 +36,21 @@
 //! ```
 
 #[doc(inline)]
-pub use {baton_api as api, baton_backup as backup, baton_core as core, baton_engine as engine, baton_mysql as mysql};
+pub use {
+    baton_api as api, baton_backup as backup, baton_core as core, baton_engine as engine, baton_mysql as mysql,
+    baton_plugin as plugin,
+};
+
+use baton_api::v1alpha1;
 
 pub mod cli;
 mod compat;
 pub mod controllers;
 pub mod http;
 pub mod http_client;
-mod http_server;
-pub mod import;
-mod instance_manager;
 pub mod jobs;
 pub mod k8s;
 pub mod operator;
-mod password_hash;
-pub mod plugin;
-pub mod render;
-mod sql_script;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -65,3 +63,4 @@ pub mod testing {
 
 #[doc(hidden)]
 pub use compat::*;
+pub use compat::{client::render, import};

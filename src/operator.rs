@@ -23,16 +23,12 @@ use crate::{
         cluster::{
             leadership,
             mysql_cluster::{Controller, Scope},
-            ports::Shutdown,
-            registry::ClusterRegistry,
-            status_writer::WritePermits,
             supervisors::supervise,
         },
-        failover::traces::Traces,
-        proxy::ProxyPodSettings,
-        routing::{RouteAccess, allowed::AllowedRoutes},
-        shards::Shards,
-        shared::Shared,
+        shared::{
+            ProxyPodSettings, Shared, WritePermits, allowed_routes::AllowedRoutes, registry::ClusterRegistry,
+            route_access::RouteAccess, shards::Shards, shutdown::Shutdown, traces::Traces,
+        },
         tasks::{Task, spawn},
     },
     core::election::{Lost, Outcome, Timing},
@@ -105,7 +101,7 @@ pub struct Settings {
     /// Whether the operator reconciles `MysqlUser` and `MysqlDatabase` objects.
     pub users: bool,
     /// OTLP collector for recovery traces. `None` disables tracing.
-    pub traces: Option<crate::controllers::failover::traces::Settings>,
+    pub traces: Option<crate::controllers::shared::traces::Settings>,
     /// Directory of orchestrator configuration files that the `reload-configuration` API may apply to clusters. `None`
     /// disables that feature.
     pub files: Option<crate::http::backend::reload::Files>,
@@ -305,7 +301,7 @@ fn api_backend(
     recoveries: RecoverySwitchReceiver,
 ) -> ApiBackend {
     ApiBackend {
-        known: controller.known(),
+        known: controller.clusters(),
         synced: controller.synced(),
         registry: shared.registry.clone(),
         client: shared.client.clone(),
@@ -423,7 +419,7 @@ async fn serve(
         .emit(&endpoints.metrics);
     let (backend, stop) = (Arc::new(endpoints.backend.clone()), stop.clone());
     let pages =
-        ui::router(backend.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(backend)));
+        ui::pages(backend.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(backend)));
     tasks.spawn(async move { server.run(access, &prefix, pages, stop).await });
     Ok(tasks)
 }

@@ -2,7 +2,6 @@
 //! partitioned, and clients that record the outcome of every write. Compiled only for unit tests and with the `testing`
 //! feature, not into a release of the operator.
 pub mod api_proxy;
-pub mod api_server;
 pub mod argocd;
 pub mod bank;
 pub mod clock;
@@ -33,4 +32,5 @@ pub mod topology;
 pub mod trial;
 pub mod writers;
 
+pub use baton_client::testing as api_server;
 pub use baton_core::testing::{record, snapshot};

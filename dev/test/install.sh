@@ -13,6 +13,8 @@ export CARGO_TARGET_DIR="$BATON_ROOT/target/install"
 install_from_git() {
   cd "$folder"
   cargo install --debug --locked --root git --git "file://$BATON_ROOT" baton
+  cargo install --debug --locked --root git --git "file://$BATON_ROOT" baton-plugin
+  PATH="$folder/git/bin" kubectl-baton --version
 }
 
 # The crates are not on a registry, so the unpacked packages stand in for it.

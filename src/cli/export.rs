@@ -8,8 +8,8 @@ use secrecy::SecretString;
 
 use super::fail;
 use crate::{
+    backup::export::{self, ExportRequest, s3},
     core::model::{gtid::GtidSet, id::ServerAddr},
-    jobs::export::{self, ExportRequest, s3},
     mysql::options::{Account, Pem, Tls, TlsMode},
     telemetry::logging::{self, Format, Level},
 };

@@ -9,15 +9,15 @@ use std::{
     process::ExitCode,
 };
 
-use clap::{Args, Subcommand};
-
-use super::fail;
-use crate::import::{
+use baton_convert::{
     Imported, Options, Refused,
     clusters::{Named, derived_name},
     manifest, mha, orchestrator,
     text::{self, FILE_LEN_MAX},
 };
+use clap::{Args, Subcommand};
+
+use super::fail;
 
 /// Configuration format to import.
 #[derive(Debug, Subcommand)]

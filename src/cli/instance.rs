@@ -9,6 +9,10 @@ use std::{
     process::ExitCode,
 };
 
+use baton_instance::{
+    Image, Settings,
+    backup::{self, Order},
+};
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
@@ -19,10 +23,6 @@ use crate::{
     core::instances::{
         protocol::{CONTROL_PORT, CheckResult, READINESS_PORT},
         settings::Config,
-    },
-    instance_manager::{
-        self, Image, Settings,
-        backup::{self, Order},
     },
     telemetry::logging::{self, Format, Level},
 };
@@ -203,7 +203,7 @@ pub(super) fn all_interfaces(port: u16) -> SocketAddr {
 pub(super) fn run(command: Instance) -> ExitCode {
     let outcome = match command {
         Instance::Install { dir, clear } => {
-            clear.iter().try_for_each(|it| instance_manager::clear(it)).and_then(|()| instance_manager::install(&dir))
+            clear.iter().try_for_each(|it| baton_instance::clear(it)).and_then(|()| baton_instance::install(&dir))
         }
         Instance::Run(args) => manage(*args),
         Instance::Check(args) => check(args),
@@ -224,7 +224,7 @@ fn manage(args: Run) -> io::Result<()> {
         has_source: args.has_source,
         ..args.common.settings(args.control)?
     };
-    block_on(instance_manager::run(settings))?
+    block_on(baton_instance::run(settings))?
 }
 
 fn back_up(args: Backup) -> io::Result<()> {
@@ -249,7 +249,7 @@ fn write_result(path: &Path, text: &str) -> io::Result<()> {
 fn check(args: Check) -> io::Result<()> {
     let volume = std::path::absolute(&args.common.volume)?;
     let (image, config) = args.common.split()?;
-    let result = instance_manager::check_paths(&volume, &config).and(block_on(image.check(&config))?);
+    let result = baton_instance::check_paths(&volume, &config).and(block_on(image.check(&config))?);
     let text = termination_message(result.map_or_else(CheckResult::Failed, |it| CheckResult::Passed(it.to_string())))?;
     super::print_line(&text);
     write_result(&args.result_file, &text)

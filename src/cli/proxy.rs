@@ -7,7 +7,7 @@ use super::{
     instance::{Control, all_interfaces},
     raise_open_files_limit,
 };
-use crate::{api::mysql_cluster::MYSQL_PORT, core::instances::protocol::READINESS_PORT, jobs::proxy};
+use crate::{core::instances::protocol::READINESS_PORT, jobs::proxy, v1alpha1::mysql_cluster::MYSQL_PORT};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Proxy {

@@ -4,10 +4,10 @@ mod search;
 
 use std::{fs, path::PathBuf, process::ExitCode};
 
+use baton_plugin::cli::search::{Changes, Drops};
 use clap::{Args, Subcommand};
 use jiff::{SignedDuration, Timestamp};
 
-pub(super) use self::search::{Changes, Drops};
 use super::{fail, instance::block_on, print_line};
 use crate::{
     backup::{
@@ -130,8 +130,8 @@ pub(super) fn run(command: Command) -> ExitCode {
     let work = async {
         match command {
             Command::List(place) => list(place).await,
-            Command::FindDrop { search, place } => search.run(&place.history().await?.repository).await,
-            Command::FindChanges { search, place } => search.run(&place.history().await?.repository).await,
+            Command::FindDrop { search, place } => search::drops(search, &place.history().await?.repository).await,
+            Command::FindChanges { search, place } => search::changes(search, &place.history().await?.repository).await,
             Command::Verify(place) => check(&place.history().await?).await,
             Command::Delete { backup: Some(id), yes, place } => delete_backup(&place.history().await?, &id, yes).await,
             Command::Delete { backup: None, yes, place } => delete_history(place, yes).await,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
-use crate::controllers::failover::traces::Settings;
+use crate::controllers::shared::traces::Settings;
 
 /// Timeout of one export attempt. This is the default in the OpenTelemetry specification.
 const TIMEOUT: Duration = Duration::from_secs(10);

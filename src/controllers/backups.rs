@@ -16,12 +16,9 @@ mod lifecycle;
 mod objects;
 mod pods;
 mod reconcile;
-pub(super) mod repository;
 mod run;
 mod schedules;
 mod status;
-
-pub(super) use self::assignment::history_id;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -48,10 +45,10 @@ use super::{
     tasks::{Task, spawn},
 };
 use crate::{
-    api::{MysqlBackup, MysqlBackupSchedule},
     controllers::model::Known,
     core::model::id::ClusterKey,
     k8s::cache::Trim,
+    v1alpha1::{MysqlBackup, MysqlBackupSchedule},
 };
 
 /// Interval at which the cached objects are passed to the clusters' controllers.
@@ -81,11 +78,10 @@ where
     DeserializeGuard<K>: Trim<Scope = NamespaceResourceScope>,
 {
     fn start(shared: &Shared, namespaces: &[String]) -> Self {
-        let watches =
-            optional_kinds::start::<DeserializeGuard<K>>(&shared.client, namespaces).into_iter().map(|events| {
-                let (store, writer) = store();
-                (store, spawn(reflector(writer, events.map(Ok)).for_each(|_| ready(()))))
-            });
+        let watches = optional_kinds::start::<K>(shared, namespaces).into_iter().map(|events| {
+            let (store, writer) = store();
+            (store, spawn(reflector(writer, events.map(Ok)).for_each(|_| ready(()))))
+        });
         let (stores, _watches) = watches.unzip();
         Self { stores, _watches }
     }
@@ -191,7 +187,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::api::MysqlCluster;
+    use crate::v1alpha1::MysqlCluster;
 
     fn key(namespace: &str, name: &str) -> ClusterKey {
         ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() }

@@ -12,19 +12,19 @@ pub(crate) mod inputs;
 pub(crate) mod leadership;
 pub mod mysql_cluster;
 pub mod once;
-pub mod ownership;
 pub(crate) mod ports;
 mod previous_account;
 pub mod reconcile;
 pub mod registration;
-pub(crate) mod registry;
-pub(crate) mod remote;
 mod secret_cache;
 pub mod status;
 pub mod status_writer;
 pub(crate) mod supervisor;
 pub(crate) mod supervisors;
-pub mod validate;
+pub(crate) mod validation;
+
+pub use super::shared::ownership;
+pub use crate::compat::controllers::validate;
 
 // Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]

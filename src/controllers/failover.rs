@@ -12,4 +12,5 @@ pub mod records;
 pub(crate) mod reporter;
 pub mod retention;
 pub mod switchovers;
-pub mod traces;
+
+pub use super::shared::traces;

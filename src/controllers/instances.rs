@@ -62,7 +62,6 @@ use kube::{
         watcher::{self, Event},
     },
 };
-use sha2::{Digest, Sha256};
 use tokio::sync::{mpsc, watch};
 
 use self::reconcile::InstanceController;
@@ -74,11 +73,13 @@ use super::{
     shared::Shared,
 };
 use crate::{
-    api::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::instances::names::LABEL_INSTANCE},
     controllers::model::Known,
     core::model::id::ClusterKey,
     k8s::cache,
+    v1alpha1::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::instances::names::LABEL_INSTANCE},
 };
+
+pub use super::model::InstanceSettings;
 
 /// Number of clusters that are reconciled at the same time.
 const CONCURRENCY: u16 = 16;
@@ -86,19 +87,6 @@ const CONCURRENCY: u16 = 16;
 const DEBOUNCE: Duration = Duration::from_millis(50);
 /// Number of requests for a reconciliation that can wait.
 const DUE_MAX: usize = 64;
-
-/// Operator settings for the pods of instances.
-#[derive(Debug, Clone)]
-pub struct InstanceSettings {
-    /// The operator's own image, from which an init container copies the instance manager.
-    pub image: String,
-    /// `imagePullPolicy` of that image. `None` uses the Kubernetes default.
-    pub pull_policy: Option<String>,
-    /// Names of the image pull Secrets.
-    pub pull_secrets: Vec<String>,
-    /// Whether the platform assigns the user and group of pods, as OpenShift does.
-    pub platform_user: bool,
-}
 
 /// Runs the controller. Without `settings`, it only reports that instances are disabled.
 pub(crate) async fn run(
@@ -208,12 +196,4 @@ impl ClusterController for InstanceController {
     fn run_once(&mut self) -> BoxFuture<'_, Duration> {
         Box::pin(self.reconcile())
     }
-}
-
-/// Returns ten hexadecimal digits that identify a value. The result must not change between versions of Baton, or an
-/// upgrade of the operator would restart the servers.
-pub(super) fn digest(value: &serde_json::Value) -> String {
-    let mut value = value.clone();
-    value.sort_all_objects();
-    data_encoding::HEXLOWER.encode(&Sha256::digest(value.to_string())[..5])
 }

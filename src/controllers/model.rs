@@ -5,9 +5,11 @@
 pub(crate) mod connect;
 pub(crate) mod desired;
 pub(crate) mod exports;
-pub(crate) mod pods;
+pub(crate) mod repository;
 pub(crate) mod resources;
 pub(crate) mod routes;
+
+pub(crate) use baton_client::pods;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,18 +17,22 @@ use std::{
 };
 
 use kube::ResourceExt;
+use sha2::{Digest, Sha256};
 
 use crate::{
-    api::{MysqlCluster, MysqlClusterStatus, mysql_cluster::FailoverSummary},
     core::{
         failover::recovery::Phase,
         model::id::{ClusterKey, ServerAddr},
     },
     telemetry::metrics::phase_name,
+    v1alpha1::{
+        MysqlCluster, MysqlClusterStatus,
+        mysql_cluster::{FailoverSummary, standby},
+    },
 };
 
 /// The latest watched version of every `MysqlCluster`.
-pub type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
+pub(crate) type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
 
 /// A problem that prevents the operator from applying all or part of a cluster's spec.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +55,32 @@ pub(crate) fn is_finished(last: &FailoverSummary) -> bool {
 }
 
 /// Returns the namespace and name of a `MysqlCluster`.
-#[must_use]
-pub fn key_of(cluster: &MysqlCluster) -> ClusterKey {
+pub(crate) fn key_of(cluster: &MysqlCluster) -> ClusterKey {
     ClusterKey { namespace: cluster.namespace().unwrap_or_default(), name: cluster.name_any() }
+}
+
+/// Operator settings for the pods of instances.
+#[derive(Debug, Clone)]
+pub struct InstanceSettings {
+    /// The operator's own image, from which an init container copies the instance manager.
+    pub image: String,
+    /// `imagePullPolicy` of that image. `None` uses the Kubernetes default.
+    pub pull_policy: Option<String>,
+    /// Names of the image pull Secrets.
+    pub pull_secrets: Vec<String>,
+    /// Whether the platform assigns the user and group of pods, as OpenShift does.
+    pub platform_user: bool,
+}
+
+/// Returns ten hexadecimal digits that identify a value. The result must not change between versions of Baton, or an
+/// upgrade of the operator would restart the servers.
+pub(crate) fn digest(value: &serde_json::Value) -> String {
+    let mut value = value.clone();
+    value.sort_all_objects();
+    data_encoding::HEXLOWER.encode(&Sha256::digest(value.to_string())[..5])
+}
+
+/// Checks whether no recovery may make a server of this side writable.
+pub(crate) fn is_read_only(status: &standby::StandbyStatus) -> bool {
+    matches!(status.phase, standby::Phase::Copying | standby::Phase::Standby | standby::Phase::Promoting)
 }

@@ -8,16 +8,18 @@ use futures::{
     stream::{self, BoxStream},
 };
 use kube::{
-    Api, Client,
+    Api, Resource,
     api::ListParams,
     core::{DeserializeGuard, NamespaceResourceScope},
     runtime::watcher::{self, Event},
 };
 use tokio::time::sleep;
 
+use super::shared::Shared;
 use crate::k8s::{
     cache::{self, Trim},
     deadline::call,
+    status::report_unreadable,
 };
 
 /// Pause before the next attempt when the CRD or a permission is missing.
@@ -27,14 +29,33 @@ const UNAVAILABLE_RETRY: Duration = Duration::from_secs(30);
 pub(super) type Events<K> = BoxStream<'static, Event<DeserializeGuard<K>>>;
 
 /// Starts one endless watch for each namespace, or a single one for all namespaces.
-pub(super) fn start<K: Trim<Scope = NamespaceResourceScope>>(
-    client: &Client,
-    namespaces: &[String],
-) -> Vec<BoxStream<'static, Event<K>>> {
+pub(super) fn start<K>(shared: &Shared, namespaces: &[String]) -> Vec<Events<K>>
+where
+    K: Resource<DynamicType = ()> + Send + Sync + 'static,
+    DeserializeGuard<K>: Trim<Scope = NamespaceResourceScope>,
+{
+    let start = |api| {
+        let shared = shared.clone();
+        watch(api).then(move |event| report_if_unreadable(shared.clone(), event)).boxed()
+    };
     match namespaces {
-        [] => vec![watch(Api::all(client.clone()))],
-        names => names.iter().map(|name| watch(Api::namespaced(client.clone(), name))).collect(),
+        [] => vec![start(Api::all(shared.client.clone()))],
+        names => names.iter().map(|name| start(Api::namespaced(shared.client.clone(), name))).collect(),
     }
+}
+
+/// Writes the error of an object that cannot be parsed to its status, and passes the event on.
+async fn report_if_unreadable<K: Resource<DynamicType = ()>>(
+    shared: Shared,
+    event: Event<DeserializeGuard<K>>,
+) -> Event<DeserializeGuard<K>> {
+    if let Event::Apply(DeserializeGuard(Err(invalid))) | Event::InitApply(DeserializeGuard(Err(invalid))) = &event
+        && shared.leads()
+        && let Err(error) = call("write the status", report_unreadable::<K>(&shared.low_priority_client, invalid)).await
+    {
+        tracing::warn!(name = invalid.metadata.name, %error, "failed to report an object that cannot be parsed");
+    }
+    event
 }
 
 fn watch<K: Trim>(api: Api<K>) -> BoxStream<'static, Event<K>> {

@@ -25,23 +25,12 @@ use tokio::sync::watch;
 
 pub(crate) use self::handle::Proxies;
 use super::{
-    instances::InstanceSettings,
     routing::{RouteContext, services::Routing},
     tasks::{Task, spawn},
 };
 
-/// Type of the condition in the cluster's status.
-pub(crate) const CONDITION: &str = "ProxyReady";
 /// Longest time for which a proxy that shuts down waits for its connections.
 pub(crate) const DRAIN_MAX: Duration = Duration::from_secs(50);
-
-/// The operator's settings for proxies.
-#[derive(Debug, Clone)]
-pub(crate) struct ProxyPodSettings {
-    pub(crate) pods: InstanceSettings,
-    /// Whether the operator may read `MysqlUser` objects.
-    pub(crate) reads_users: bool,
-}
 
 /// Starts the task that maintains a cluster's proxies. Returns it with the handle through which recoveries direct them.
 pub(crate) fn start(context: RouteContext, routing: watch::Receiver<Option<Arc<Routing>>>) -> (Proxies, Task) {

@@ -1,11 +1,8 @@
 //! Maintains the routes that a failover does not wait for: the DNS name, proxies, Consul keys and the replica Service.
 //! Each route has its own task, so one that hangs does not delay the others.
 
-mod access;
-pub mod allowed;
 pub mod clients;
 pub mod external;
-pub(crate) mod ownership;
 pub mod services;
 
 use std::{
@@ -24,16 +21,18 @@ use tokio::{
 
 use super::tasks::{Task, next_round, send_if_changed, spawn};
 use crate::{
-    api::mysql_cluster::routing::ServiceOptions,
     controllers::{
         model::{Problem, desired::Desired},
         routing::{
             clients::{consul, dns, haproxy, proxysql},
             external::{ConsulRoute, DnsRoute, HaProxyRoute, ProxySqlRoute, RouteSecret},
-            ownership::{Destination, Slot},
             services::{ServiceConfig, leftover, options, readers::Readers},
         },
-        shared::Shared,
+        shared::{
+            Shared,
+            route_access::RouteAccess,
+            route_claims::{Destination, Slot},
+        },
     },
     core::{
         model::id::{ClusterKey, Epoch, ServerAddr},
@@ -44,9 +43,10 @@ use crate::{
     },
     k8s::secrets::{Loaded, SecretError},
     telemetry::event::{Event, route::RouteChanged},
+    v1alpha1::mysql_cluster::routing::ServiceOptions,
 };
 
-pub(crate) use self::access::RouteAccess;
+pub use super::shared::allowed_routes as allowed;
 
 /// Timeout for one operation on a DNS server, a proxy or Consul.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);

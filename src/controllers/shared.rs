@@ -1,19 +1,32 @@
 //! State and clients that all controllers of the operator share, and the leadership check that precedes their writes.
 
+pub mod allowed_routes;
+pub mod ownership;
+pub(crate) mod registry;
+pub(crate) mod remote;
+pub(crate) mod route_access;
+pub(crate) mod route_claims;
+pub(crate) mod shards;
+pub(crate) mod shutdown;
+pub mod traces;
+
 use std::{sync::Arc, time::Duration};
 
 use kube::Client;
-use tokio::{sync::watch, time::sleep};
-
-use super::{
-    cluster::ports::Shutdown, failover::traces::Traces, model::Problem, proxy::ProxyPodSettings, routing::RouteAccess,
-    shards::Shards,
+use tokio::{
+    sync::{Semaphore, watch},
+    time::sleep,
 };
+
+use super::model::{InstanceSettings, Problem};
 use crate::{
-    controllers::cluster::{
+    controllers::shared::{
         ownership::{Owners, Ownership},
         registry::ClusterRegistry,
-        status_writer::WritePermits,
+        route_access::RouteAccess,
+        shards::Shards,
+        shutdown::Shutdown,
+        traces::Traces,
     },
     core::model::{id::ClusterKey, time::Mono},
     engine::{
@@ -27,6 +40,27 @@ use crate::{
 
 /// Polling interval of [`Shared::wait_until_leads`]. Leadership can end by the clock alone, without a notification.
 const LEADERSHIP_POLL: Duration = Duration::from_secs(1);
+
+/// Concurrent status writes of all clusters. Each holds a whole object, which can have 1.5 MiB, in memory.
+const WRITES_MAX: usize = 8;
+
+/// The permits for status writes, which the writers of all clusters share.
+#[derive(Debug, Clone)]
+pub(crate) struct WritePermits(pub(crate) Arc<Semaphore>);
+
+impl Default for WritePermits {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(WRITES_MAX)))
+    }
+}
+
+/// The operator's settings for proxies.
+#[derive(Debug, Clone)]
+pub(crate) struct ProxyPodSettings {
+    pub(crate) pods: InstanceSettings,
+    /// Whether the operator may read `MysqlUser` objects.
+    pub(crate) reads_users: bool,
+}
 
 /// Configuration of the Jobs that the operator creates.
 #[derive(Debug, Clone)]

@@ -42,8 +42,8 @@ use tokio::sync::watch;
 use self::reconcile::{Context, Managed};
 use super::{control_loop, optional_kinds::Events, shared::Shared};
 use crate::{
-    api::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE},
     controllers::model::Known,
+    v1alpha1::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE},
 };
 
 /// Time between two checks of an object that is ready or stalled.
@@ -67,7 +67,7 @@ pub(crate) async fn run(shared: Shared, namespaces: Vec<String>, known: watch::R
 
 async fn control_all<K: Managed>(shared: &Shared, namespaces: &[String], known: &watch::Receiver<Known>) {
     let loops: Vec<_> =
-        K::watches(&shared.client, namespaces).into_iter().map(|events| control(shared, known, events)).collect();
+        K::watches(shared, namespaces).into_iter().map(|events| control(shared, known, events)).collect();
     join_all(loops).await;
 }
 

@@ -59,13 +59,13 @@ use self::{
     table::{Call, Table},
 };
 use crate::{
-    api::{
-        MysqlFailover, MysqlOperation, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchover,
-        mysql_registration::AuditEntry,
-    },
     core::model::{
         gtid::GtidSet,
         id::{ClusterKey, ServerAddr},
+    },
+    v1alpha1::{
+        MysqlFailover, MysqlOperation, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchover,
+        mysql_registration::AuditEntry,
     },
 };
 

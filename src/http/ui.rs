@@ -18,6 +18,8 @@ mod overview;
 mod plan;
 mod recovery;
 mod redirects;
+#[doc(hidden)]
+pub mod source;
 mod state;
 mod text;
 mod topology;
@@ -32,7 +34,6 @@ use axum::{
     response::{Html, IntoResponse, Redirect, Response},
     routing::get,
 };
-use futures::future::BoxFuture;
 use jiff::Timestamp;
 use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
@@ -42,64 +43,13 @@ use tower_http::compression::{
 };
 
 use self::live::Live;
-use super::orchestrator::{ActionResult, AuditEntries, Clusters, Operations, health::Node, operations::ActionRequest};
-use crate::{
-    api::{MysqlCluster, MysqlFailover, MysqlRegistrationSpec, MysqlSwitchover, MysqlSwitchoverSpec},
-    core::model::id::ClusterKey,
-    engine::cluster_state::ClusterState,
-    render::pods::PodNames,
-};
+use super::orchestrator::{AuditEntries, Clusters, Operations, health::Node};
+use crate::core::model::id::ClusterKey;
+
+pub use crate::compat::ui::{Cluster, Source, router};
 
 /// Minimum response size for compression, in bytes. Smaller responses fit in one packet anyway.
 const PACKED_LEN_MIN: u64 = 1200;
-
-/// Backend of the web page. It supplies the state of the clusters and executes the requested actions.
-pub trait Source: Send + Sync + 'static {
-    /// Returns the current state of all clusters, sorted by namespace and name.
-    fn all(&self) -> BoxFuture<'_, Vec<Cluster>>;
-
-    /// Returns the current state of one cluster, or `None` if it is unknown.
-    fn one(&self, key: ClusterKey) -> BoxFuture<'_, Option<Cluster>>;
-
-    /// Returns the identity and leadership state of this operator replica.
-    fn node(&self) -> Node;
-
-    /// Submits a dry-run switchover and waits for the results of its checks.
-    fn check(&self, key: &ClusterKey, request: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>>;
-
-    /// Requests an operation, switchover or failover on a cluster and waits until it ends.
-    fn ask(&self, key: &ClusterKey, request: ActionRequest) -> BoxFuture<'_, ActionResult>;
-
-    /// Persists a pause, a maintenance or an acknowledged recovery.
-    fn change(&self, key: &ClusterKey, change: Change) -> BoxFuture<'_, Result<(), String>>;
-}
-
-/// The data that the web page has about one cluster.
-#[derive(Debug, Clone)]
-pub struct Cluster {
-    /// Namespace and name.
-    pub key: ClusterKey,
-    /// The `MysqlCluster` resource.
-    pub object: Arc<MysqlCluster>,
-    /// Failover records.
-    pub records: Arc<Vec<MysqlFailover>>,
-    /// `MysqlSwitchover` resources.
-    pub switchovers: Arc<Vec<MysqlSwitchover>>,
-    /// Spec of the cluster's `MysqlRegistration`, including its audit entries.
-    pub registered: Arc<MysqlRegistrationSpec>,
-    /// Cached cluster state, or `None` if this operator replica is not probing the cluster.
-    pub picture: Option<Arc<ClusterState>>,
-}
-
-impl Cluster {
-    fn pod_names(&self) -> PodNames {
-        self.picture
-            .as_ref()
-            .map(|picture| PodNames::from_cache(&picture.policy, &picture.snapshot))
-            .unwrap_or_default()
-            .with_instances(&self.object)
-    }
-}
 
 /// A user's change to an existing resource.
 #[derive(Debug, Clone, PartialEq)]
@@ -198,7 +148,7 @@ enum Route {
 
 /// The input data for rendering pages.
 struct PageData {
-    clusters: Vec<Cluster>,
+    clusters: Vec<source::Cluster>,
     operations: BTreeMap<ClusterKey, Operations>,
     /// Audit entries for enabling and disabling recoveries globally.
     switched: AuditEntries,
@@ -260,7 +210,8 @@ type Shared = Arc<Live>;
 
 /// Builds the router for the pages under `/web/` and a redirect from `/`. Live update streams end when `stop` is
 /// canceled.
-pub fn router<W: Source + Clusters>(shared: Arc<W>, stop: CancellationToken) -> Router {
+#[doc(hidden)]
+pub fn pages<W: source::Source + Clusters>(shared: Arc<W>, stop: CancellationToken) -> Router {
     let live = Live::start(shared.clone(), shared, stop);
     // Do not compress server-sent events, because the compressor would buffer and delay them.
     let packed = SizeAbove::new(PACKED_LEN_MIN).and(NotForContentType::SSE);

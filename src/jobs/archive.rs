@@ -16,8 +16,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{assignments, files};
-use crate::backup::{archiver::Archiver, protocol::Assignment, repository};
+use crate::backup::{archiver::Archiver, assignments, files, protocol::Assignment, repository};
 
 /// Settings of the process.
 #[derive(Debug)]

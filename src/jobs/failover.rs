@@ -14,9 +14,9 @@ use crate::{
     controllers::{
         cluster::{
             once::{ReadError, of_record},
-            ports::{ClusterPorts, Shutdown},
+            ports::ClusterPorts,
             supervisor::{PROBE_QUEUE, routing, run_probes},
-            validate::Desired,
+            validation::Desired,
         },
         failover::{
             records::{Records, executor::DelegationState, pods::KnownPods},
@@ -25,6 +25,7 @@ use crate::{
         },
         model::connect::session_options,
         routing::services::Front,
+        shared::shutdown::Shutdown,
         tasks::spawn,
     },
     core::{

@@ -9,22 +9,23 @@ use axum::{
     http::StatusCode,
     routing::{get, post},
 };
+use baton_http::{
+    listener,
+    tls::{Certificates, Clients},
+};
 use baton_proxy::{
     Peers, Proxy,
     control::{ASSIGN, CONNECTIONS, Location, Report},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
-use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::{
     signal::unix::{SignalKind, signal},
     time::timeout,
 };
 
-use super::listener;
 use crate::{
     controllers::{proxy::DRAIN_MAX, tasks::spawn},
     core::model::id::ServerAddr,
-    http_server::tls::{Certificates, Clients},
 };
 
 /// Time in which the operator and kube-proxy remove a stopping proxy from the Service.
@@ -51,7 +52,8 @@ pub(crate) struct Settings {
 /// The process cannot listen on a port, or has no usable certificate.
 pub(crate) async fn run(settings: Settings) -> io::Result<()> {
     // A core dump would put the clients' passwords on the node's disk.
-    set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
+    #[cfg(target_os = "linux")]
+    rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
     let peers = HttpPeers::new(settings.readiness_address.port()).map_err(io::Error::other)?;
     let (mut term, proxy) = (signal(SignalKind::terminate())?, Proxy::new(peers));
     let mut certificates = Certificates::new(settings.tls, Clients::Anonymous, CERTIFICATE_RELOAD);

@@ -4,7 +4,9 @@
 
 use kube::{Resource, ResourceExt, core::DeserializeGuard};
 
-use crate::api::{MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover, mysql_registration::AuditEntry};
+use crate::v1alpha1::{
+    MysqlFailover, MysqlOperation, MysqlRegistration, MysqlSwitchover, mysql_registration::AuditEntry,
+};
 
 /// Longest value of a log field, in characters. An annotation can be much longer.
 const FIELD_LEN_MAX: usize = 256;
@@ -149,7 +151,7 @@ mod tests {
         assert_eq!(logged::<MysqlOperation>(&operation, &Value::Null), ["audit entry removed|Relocate|ann"]);
         let record = object("MysqlFailover", &json!({ "clusterName": "shop", "cause": { "analysis": "DeadPrimary" } }));
         let mut acknowledged = record.clone();
-        acknowledged["metadata"]["annotations"] = json!({ crate::api::ANNOTATION_ACKNOWLEDGED_BY: "bob" });
+        acknowledged["metadata"]["annotations"] = json!({ crate::v1alpha1::ANNOTATION_ACKNOWLEDGED_BY: "bob" });
         assert_eq!(logged::<MysqlFailover>(&record, &acknowledged), ["audit entry added|ack-recovery|bob"]);
         assert_eq!(logged::<MysqlFailover>(&acknowledged, &Value::Null).len(), 2);
     }

@@ -16,12 +16,10 @@ use std::{borrow::Cow, fmt::Debug};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use kube::{
     Api, Resource,
-    api::GetParams,
-    core::{DynamicResourceScope, ObjectMeta, Request},
+    core::{DynamicResourceScope, ObjectMeta},
     runtime::watcher::{self, Event},
 };
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
-use serde_json::Value;
 
 use self::shape::Shape;
 pub(crate) use self::{
@@ -109,17 +107,12 @@ pub(crate) fn lean<K: Resource<DynamicType = ()>, const TRIM: bool>(api: Api<K>)
     }
 }
 
-/// Reads an object as [`Lean`], together with its spec as JSON, which also has the fields of [`crate::api::additions`].
-pub(crate) async fn get_with_spec<K: Resource + DeserializeOwned>(
-    api: Api<K>,
-    name: &str,
-) -> kube::Result<Option<(K, Value)>> {
-    let request = Request::new(api.resource_url()).get(name, &GetParams::default());
-    let mut object = match api.into_client().request::<Lean<Value>>(request.map_err(kube::Error::BuildRequest)?).await {
-        Err(kube::Error::Api(status)) if status.is_not_found() => return Ok(None),
-        object => object?.0,
-    };
-    Ok(Some((K::deserialize(&object).map_err(kube::Error::SerdeError)?, object["spec"].take())))
+/// Reads an object as [`Lean`]. The caller sets the deadline.
+pub(crate) async fn get<K>(api: Api<K>, name: &str) -> kube::Result<Option<K>>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    Ok(lean::<K, false>(api).get_opt(name).await?.map(|object| object.0))
 }
 
 /// Like [`mirror::watch`], but yields trimmed objects.

@@ -17,9 +17,9 @@ use tokio::{sync::mpsc, time::sleep};
 
 use super::deadline::call;
 use crate::{
-    api::{GROUP, VERSION},
     core::model::id::ClusterKey,
     telemetry::{event as telemetry_event, event::KubernetesEvent},
+    v1alpha1::{GROUP, VERSION},
 };
 
 /// Capacity of the queue of unsent Events.

@@ -29,14 +29,14 @@ use super::{
     deadline::{CallError, within},
 };
 use crate::{
-    api::{FIELD_MANAGER, LABEL_CLUSTER, LABEL_HOOK, LABEL_RECORD},
     core::model::id::ClusterKey,
+    v1alpha1::{FIELD_MANAGER, LABEL_CLUSTER, LABEL_HOOK, LABEL_RECORD},
 };
+
+pub use super::names::label;
 
 /// Deadline for each API call about a Job. It is short, because a failover may be waiting for the call.
 const BUDGET: std::time::Duration = std::time::Duration::from_secs(2);
-/// Longest label value.
-const LABEL_LEN_MAX: usize = 63;
 /// Maximum length of the readable prefix of a Job's name. With the purpose and the hash, the name stays within 63
 /// bytes.
 const READABLE_LEN_MAX: usize = 34;
@@ -117,12 +117,6 @@ impl Hasher for Fnv {
     fn finish(&self) -> u64 {
         self.0
     }
-}
-
-/// Truncates `text` to a valid length and ending for a label value.
-#[must_use]
-pub fn label(text: &str) -> String {
-    cut(text, LABEL_LEN_MAX).trim_end_matches(['.', '-']).to_owned()
 }
 
 /// Builds the Job object for `task`.

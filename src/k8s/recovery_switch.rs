@@ -20,7 +20,7 @@ use super::{
     deadline::{CAS_ATTEMPTS_MAX, CallError, call},
     mirror::{self, Mirror},
 };
-use crate::api::{FIELD_MANAGER, mysql_registration::AuditEntry};
+use crate::v1alpha1::{FIELD_MANAGER, mysql_registration::AuditEntry};
 
 /// Description of a write to the ConfigMap, for error messages.
 const WRITE: &str = "write the ConfigMap that enables or disables recoveries";

@@ -12,7 +12,7 @@ use kube::{Api, Client, api::PostParams};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::deadline::{CallError, call};
-use crate::api::GROUP;
+use crate::v1alpha1::GROUP;
 
 /// Permissions (verb and resource) that a user needs to read clusters.
 pub const READING: &[(&str, &str)] = &[("get", "mysqlclusters")];

@@ -3,6 +3,7 @@
 //! The settings have their own field manager, so the next file replaces the fields that the previous file set and
 //! leaves the rest of the spec alone.
 
+use baton_client::registrations;
 use jiff::Timestamp;
 use kube::{
     Api, Client,
@@ -10,10 +11,10 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{deadline::call, registrations};
+use super::deadline::call;
 use crate::{
-    api::{GROUP, MysqlCluster, VERSION, mysql_registration::AuditEntry},
     core::model::id::ClusterKey,
+    v1alpha1::{GROUP, MysqlCluster, VERSION, mysql_registration::AuditEntry},
 };
 
 const MANAGER: &str = "baton-orchestrator-settings";

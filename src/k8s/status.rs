@@ -3,18 +3,20 @@
 use std::{convert::Infallible, fmt::Debug, time::Duration};
 
 use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams, PostParams},
+    Api, Client, Resource, ResourceExt,
+    api::{GetParams, Patch, PatchParams, PostParams},
+    core::{Request, error_boundary::InvalidObject},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
     cache::{Lean, Trimmed},
+    conditions,
     deadline::{CALL, CAS_ATTEMPTS_MAX, CallError, call, within},
     stored_cluster::StoredCluster,
 };
-use crate::api::{
+use crate::v1alpha1::{
     FIELD_MANAGER, MysqlBackup, MysqlBackupSchedule, MysqlBackupScheduleStatus, MysqlBackupStatus, MysqlClusterStatus,
     MysqlFailover, MysqlFailoverStatus, MysqlFleet, MysqlFleetStatus, MysqlOperation, MysqlOperationStatus,
     MysqlSwitchover, MysqlSwitchoverStatus,
@@ -172,6 +174,30 @@ where
     Ok(Some(call("write the status", api.patch_status(&object.name_any(), &params, &patch)).await?.0))
 }
 
+/// Sets the conditions of an object that cannot be parsed as `K`.
+pub(crate) async fn report_unreadable<K: Resource<DynamicType = ()>>(
+    client: &Client,
+    invalid: &InvalidObject,
+) -> kube::Result<()> {
+    let InvalidObject { metadata, error } = invalid;
+    let name = metadata.name.as_deref().unwrap_or_default();
+    let url = Request::new(K::url_path(&(), metadata.namespace.as_deref()));
+    let send =
+        async |request: Result<_, _>| client.request::<Lean<Value>>(request.map_err(kube::Error::BuildRequest)?).await;
+    let stored = send(url.get(name, &GetParams::default())).await?.0;
+    let before: Vec<_> = serde_json::from_value(stored["status"]["conditions"].clone()).unwrap_or_default();
+    let wanted = [("Ready", false), ("Stalled", true)]
+        .map(|(kind, holds)| conditions::DesiredCondition::new(kind, holds.into(), "Unreadable", error));
+    let conditions = conditions::render(&before, &wanted, metadata.generation, jiff::Timestamp::now());
+    if conditions != before {
+        let status = json!({ "conditions": conditions, "observedGeneration": metadata.generation });
+        let patch =
+            Patch::Merge(json!({ "metadata": { "resourceVersion": metadata.resource_version }, "status": status }));
+        send(url.patch_subresource("status", name, &PatchParams::default(), &patch)).await?;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
@@ -185,6 +211,26 @@ mod tests {
         let backup =
             json!({ "apiVersion": types.0, "kind": types.1, "metadata": metadata, "spec": { "clusterName": "shop" } });
         server.put("mysqlbackups", &backup);
+    }
+
+    #[tokio::test]
+    async fn field_that_cannot_be_parsed_is_reported_once() {
+        let server = ApiServer::new();
+        put(&server, 1);
+        let stored = || server.object("mysqlbackups", "prod", "daily").unwrap();
+        let mut object = stored();
+        object["spec"]["testOnly"] = json!({ "time": 5 });
+        server.put("mysqlbackups", &object);
+        let report = async || {
+            let guard: kube::core::DeserializeGuard<MysqlBackup> = serde_json::from_value(stored()).unwrap();
+            report_unreadable::<MysqlBackup>(&server.client(), &guard.0.unwrap_err()).await.unwrap();
+            stored()
+        };
+        let reported = report().await;
+        let stalled = &reported["status"]["conditions"][1];
+        assert_eq!([&stalled["type"], &stalled["status"], &stalled["reason"]], ["Stalled", "True", "Unreadable"]);
+        assert!(stalled["message"].as_str().unwrap().contains("a string"), "{stalled}");
+        assert_eq!(report().await, reported);
     }
 
     /// Copies a label to the status, while another writer changes that label during the first `conflicts` attempts.

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
-    api::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus},
     k8s::{cache, deadline::CallError, status::write_once},
+    v1alpha1::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus},
 };
 
 /// A `MysqlCluster` whose spec is kept as raw JSON. It is as incomplete as a [`cache::Lean`] object.

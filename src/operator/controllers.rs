@@ -6,9 +6,10 @@ use tokio::sync::watch;
 use super::Settings;
 use crate::controllers::{
     backups,
-    cluster::mysql_cluster::{Controller, Known},
+    cluster::mysql_cluster::Controller,
     failover::finalizers::Finalizers,
     fleet, instances,
+    model::Known,
     shared::Shared,
     tasks::{Task, spawn},
     users,
@@ -24,7 +25,7 @@ pub(super) struct Controllers {
 
 impl Controllers {
     pub(super) fn new(settings: &Settings, clusters: &Controller) -> Self {
-        Self { settings: settings.clone(), known: clusters.known(), finalizers: clusters.finalizers() }
+        Self { settings: settings.clone(), known: clusters.clusters(), finalizers: clusters.finalizers() }
     }
 
     /// Starts the controllers for the clusters that `shared` serves. Fleets and finalizers belong to the first shard.

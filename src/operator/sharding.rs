@@ -17,7 +17,10 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{Elections, Settings, Sharding, controllers::Controllers};
 use crate::{
-    controllers::{shards::Shards, shared::Shared, tasks::spawn},
+    controllers::{
+        shared::{Shared, shards::Shards},
+        tasks::spawn,
+    },
     core::{
         election::{Lost, Outcome},
         report::status::Reachability,

@@ -11,10 +11,14 @@ mod per_cluster;
 pub(crate) mod proxies;
 mod standby;
 
+use backups::BackupMetrics;
+use instances::InstanceMetrics;
+use leadership::LeadershipMetrics;
+use per_cluster::PerCluster;
 use prometheus::{
     HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder, core::Collector,
-    process_collector::ProcessCollector,
 };
+use standby::StandbyMetrics;
 
 use crate::core::{
     failover::recovery::Phase,
@@ -23,11 +27,8 @@ use crate::core::{
         observation::FailureKind,
     },
 };
-use backups::BackupMetrics;
-use instances::InstanceMetrics;
-use leadership::LeadershipMetrics;
-use per_cluster::PerCluster;
-use standby::StandbyMetrics;
+
+pub use baton_client::records::translate::phase_name;
 
 /// Error from registering or encoding metrics.
 #[derive(Debug, thiserror::Error)]
@@ -150,7 +151,8 @@ impl Metrics {
     /// [`MetricsError`], which indicates a bug in Baton.
     pub fn new(version: &str) -> Result<Self, MetricsError> {
         let registry = Registry::new();
-        registry.register(Box::new(ProcessCollector::for_self()))?;
+        #[cfg(target_os = "linux")]
+        registry.register(Box::new(prometheus::process_collector::ProcessCollector::for_self()))?;
         let add = &registry;
         let metrics = Self {
             probe_duration: per_cluster_histogram(add)?,
@@ -333,22 +335,6 @@ impl Metrics {
     }
 }
 
-/// Returns the name of a recovery phase as it appears in MysqlFailover records.
-#[must_use]
-pub fn phase_name(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Pending => "Pending",
-        Phase::Fencing => "Fencing",
-        Phase::Choosing => "Choosing",
-        Phase::Promoting => "Promoting",
-        Phase::Writable => "Writable",
-        Phase::Completing => "Completing",
-        Phase::Succeeded => "Succeeded",
-        Phase::Failed => "Failed",
-        Phase::Refused => "Refused",
-    }
-}
-
 fn succeeded_label(succeeded: bool) -> &'static str {
     if succeeded { "succeeded" } else { "failed" }
 }
@@ -362,11 +348,6 @@ fn memory_limit() -> i64 {
 #[expect(clippy::cast_precision_loss, reason = "exact up to 285 000 years")]
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1000.0
-}
-
-fn registered<C: Collector + Clone + 'static>(registry: &Registry, metric: C) -> Result<C, prometheus::Error> {
-    registry.register(Box::new(metric.clone()))?;
-    Ok(metric)
 }
 
 fn counter(registry: &Registry, name: &str, help: &str, labels: &[&str]) -> Result<IntCounterVec, prometheus::Error> {
@@ -406,6 +387,13 @@ fn request_histogram(
 ) -> Result<HistogramVec, prometheus::Error> {
     let opts = HistogramOpts::new(name, help).buckets(REQUEST_BUCKETS_S.to_vec());
     registered(registry, HistogramVec::new(opts, labels)?)
+}
+
+fn registered<C: Collector + Clone + 'static>(registry: &Registry, metric: C) -> Result<C, prometheus::Error> {
+    registry.register(Box::new(metric.clone()))?;
+    #[cfg(test)]
+    tests::note_labels(&metric);
+    Ok(metric)
 }
 
 #[cfg(test)]

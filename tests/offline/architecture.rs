@@ -1,49 +1,25 @@
 //! The rules of `docs/architecture.md` that Cargo cannot enforce.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path, sync::LazyLock};
 
 use regex::Regex;
 
-/// The modules of the root package, each with the other modules that it may use. All may use `core`.
+/// The modules of the root package, each with the other modules that it may use. All may use `core`, `engine` and
+/// `v1alpha1`.
 const MODULES: &[(&str, &[&str])] = &[
-    ("telemetry", &["engine"]),
+    ("telemetry", &[]),
     ("http_client", &[]),
-    ("http_server", &[]),
-    ("password_hash", &[]),
-    ("sql_script", &["api"]),
-    ("k8s", &["api", "engine", "telemetry", "compat"]),
-    (
-        "controllers",
-        &["api", "backup", "k8s", "mysql", "http_client", "password_hash", "sql_script", "telemetry", "engine"],
-    ),
-    ("jobs", &["api", "backup", "controllers", "k8s", "mysql", "http_client", "http_server", "telemetry", "engine"]),
-    ("instance_manager", &["jobs", "api", "backup", "mysql", "password_hash", "sql_script"]),
-    ("render", &["api", "controllers"]),
-    ("plugin", &["render", "controllers", "api", "k8s", "mysql", "sql_script"]),
-    ("import", &["api"]),
-    ("http", &["render", "api", "engine", "http_server"]),
-    ("operator", &["controllers", "http", "k8s", "telemetry", "engine"]),
-    (
-        "cli",
-        &[
-            "operator",
-            "controllers",
-            "jobs",
-            "instance_manager",
-            "plugin",
-            "api",
-            "backup",
-            "import",
-            "k8s",
-            "mysql",
-            "http",
-            "http_client",
-            "telemetry",
-            "engine",
-        ],
-    ),
-    ("testing", &["api", "engine"]),
+    ("k8s", &["telemetry"]),
+    ("controllers", &["backup", "k8s", "mysql", "http_client", "telemetry"]),
+    ("jobs", &["backup", "controllers", "k8s", "mysql", "http_client", "telemetry"]),
+    ("http", &[]),
+    ("operator", &["controllers", "http", "k8s", "telemetry"]),
+    ("cli", &["operator", "controllers", "jobs", "backup", "k8s", "mysql", "http", "http_client", "telemetry"]),
+    ("testing", &["api"]),
 ];
+
+/// The modules of `controllers`. Each may use only those before it.
+const CONTROLLERS: &str = "model tasks shared control_loop optional_kinds routing failover hooks instances backups proxy quarantine fleet users cluster";
 
 /// The data sources of the HTTP handlers, with the modules that they may use in addition to those of `http`.
 const HTTP_BACKEND: (&str, &[&str]) = ("src/http/backend", &["controllers", "k8s", "mysql"]);
@@ -57,14 +33,18 @@ fn sources(path: &Path) -> Vec<(String, String)> {
     if path.is_dir() {
         return fs::read_dir(path).unwrap().flat_map(|entry| sources(&entry.unwrap().path())).collect();
     }
-    let name = path.strip_prefix(root()).unwrap().display().to_string();
+    let Ok(path) = path.canonicalize() else { return Vec::new() };
+    let name = path.strip_prefix(root().canonicalize().unwrap()).unwrap().display().to_string();
     if name.ends_with(".rs") { vec![(name, fs::read_to_string(path).unwrap())] } else { Vec::new() }
 }
 
-/// Returns the path and the code of every file of a module, without comments and unit tests.
+/// Returns the path and the code of every file of a module, without comments, unit tests and released names.
 fn code(module: &str) -> Vec<(String, String)> {
-    let tests = Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)").unwrap();
+    let tests =
+        Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)|pub use crate::\{?compat[^;]*")
+            .unwrap();
     let files = [module.to_owned(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));
+    assert!(files.iter().any(|found| !found.is_empty()), "{module} does not exist");
     let files = files.concat().into_iter().filter(|(path, _)| !is_unit_test(path));
     files.map(|(path, text)| (path, tests.replace_all(&text, "").into_owned())).collect()
 }
@@ -76,25 +56,46 @@ fn files_with(modules: &[&str], pattern: &str) -> Vec<String> {
     Vec::from_iter(BTreeSet::from_iter(found.map(|(path, _)| path)))
 }
 
-/// Returns the top-level modules that a text names after `crate::`, alone or in a `use` group.
-fn used_modules(text: &str) -> BTreeSet<String> {
-    let (path, group) = (Regex::new(r"\bcrate::(\w+|\{[^;]*\};)").unwrap(), Regex::new(r"\{[^{}]*\}").unwrap());
-    let mut used = BTreeSet::new();
-    for found in path.captures_iter(text) {
-        let mut list = found[1].trim_start_matches('{').trim_end_matches("};").to_owned();
-        while group.is_match(&list) {
-            list = group.replace_all(&list, "").into_owned();
+/// Returns the code of all programs, without their test fixtures and the compatibility modules.
+pub fn product() -> Vec<(String, String)> {
+    let mut files = [code("../src"), code("../crates")].concat();
+    files.retain(|(path, _)| !["/compat", "/testing", "/tests/", "/bin/"].iter().any(|part| path.contains(part)));
+    files
+}
+
+/// Returns the paths below `crate` that a file names, alone or in a `use` group.
+fn used_paths(file: &str, text: &str) -> Vec<Vec<String>> {
+    static PATH: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(?-u:\b)(crate|super)::[[:word:]:]*(\{[^;]*\};)?").unwrap());
+    let mut paths = Vec::new();
+    for found in PATH.find_iter(text) {
+        let mut groups = vec![Vec::from_iter(file.trim_end_matches(".rs").split('/').skip(1).map(str::to_owned))];
+        for part in found.as_str().trim_end_matches(';').split_inclusive(['{', ',', '}']) {
+            let (mut path, names) = (groups.last().unwrap().clone(), part.trim_end_matches(['{', ',', '}']).trim());
+            for name in names.split("::").filter_map(|name| name.split_whitespace().next()) {
+                match name {
+                    "crate" => path.clear(),
+                    "super" => drop(path.pop()),
+                    "self" => {}
+                    name => path.push(name.to_owned()),
+                }
+            }
+            if part.ends_with('{') {
+                groups.push(path);
+            } else if !names.is_empty() {
+                paths.push(path);
+            }
+            groups.pop_if(|_| part.ends_with('}'));
         }
-        used.extend(list.split(',').filter_map(|item| item.trim().split("::").next()).map(str::to_owned));
     }
-    used.remove("");
-    used
+    paths
 }
 
 #[test]
-fn modules_are_found_in_paths_and_groups() {
-    let text = "use crate::{api::{a::{B, C}, d}, k8s::E,\n};\nfn f() { crate::http::g() }";
-    assert_eq!(Vec::from_iter(used_modules(text)), ["api", "http", "k8s"]);
+fn paths_are_found_in_groups_and_expressions() {
+    let text = "use crate::{api::{a::{B, C}, d}, k8s::E,\n};\nfn f() { super::g() }";
+    let found = Vec::from_iter(used_paths("src/http/ui.rs", text).iter().map(|path| path.join("::")));
+    assert_eq!(found, ["api::a::B", "api::a::C", "api::d", "k8s::E", "http::g"]);
 }
 
 #[test]
@@ -108,42 +109,68 @@ fn modules_use_only_the_layers_below_them() {
     assert_eq!(declared - 1, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
     for (module, allowed) in MODULES {
         for (path, text) in code(module) {
-            for used in used_modules(&text) {
+            for used in used_paths(&path, &text).into_iter().map(|path| path[0].clone()) {
                 let more = if path.starts_with(HTTP_BACKEND.0) { HTTP_BACKEND.1 } else { &[] };
-                assert!([&[*module, "core"], *allowed, more].concat().contains(&&*used), "{path} uses {used}");
+                assert!(
+                    [&[*module, "core", "engine", "v1alpha1"], *allowed, more].concat().contains(&&*used),
+                    "{path} uses {used}"
+                );
             }
         }
     }
 }
 
 #[test]
-fn controllers_share_their_types_through_the_model_and_not_through_the_cluster_controller() {
-    let mut users = files_with(&["controllers"], r"\bcluster::");
-    users.retain(|path| !path.starts_with("src/controllers/cluster"));
-    assert_eq!(users, ["src/controllers/shared.rs"]);
-    assert_eq!(files_with(&["controllers/model"], r"controllers::|super::super"), [""; 0]);
+fn controllers_have_no_cycle() {
+    let order = Vec::from_iter(CONTROLLERS.split(' '));
+    for (file, text) in code("controllers").into_iter().filter(|(file, _)| file != "src/controllers.rs") {
+        let rank = |name: &str| order.iter().position(|it| *it == name).unwrap_or_else(|| panic!("{file}: {name}"));
+        let own = rank(file.split(['/', '.']).nth(2).unwrap());
+        for path in used_paths(&file, &text).iter().filter(|path| path[0] == "controllers" && path.len() > 1) {
+            assert!(rank(&path[1]) <= own, "{file} uses {}", path[1]);
+        }
+    }
+}
+
+#[test]
+fn only_the_compatibility_modules_use_the_frozen_structs() {
+    let path = Regex::new(r"baton_api::([[:word:]]*)").unwrap();
+    for (file, text) in product() {
+        assert!(path.captures_iter(&text).all(|found| &found[1] == "v1alpha1"), "{file}");
+    }
 }
 
 #[test]
 fn control_loop_status_writes_and_tls_exist_once() {
-    let modules = ["controllers", "http", "http_server", "instance_manager", "jobs", "k8s", "operator"];
+    let modules = [
+        "controllers",
+        "http",
+        "../crates/baton-http",
+        "../crates/baton-instance",
+        "../crates/baton-client",
+        "jobs",
+        "k8s",
+        "operator",
+    ];
     assert_eq!(files_with(&modules, r"\bapplier\("), ["src/controllers/control_loop.rs"]);
     assert_eq!(files_with(&modules, r"\.(replace|patch)_status\("), ["src/k8s/status.rs"]);
-    assert_eq!(files_with(&modules, r"\bServerConfig\b"), ["src/http_server/tls.rs"]);
+    assert_eq!(files_with(&modules, r"\bServerConfig\b"), ["crates/baton-http/src/tls.rs"]);
 }
 
 #[test]
 fn sql_for_mysql_is_in_its_own_crate() {
     let sql = r#"\bmysql_async\b|"(SELECT|SET|INSERT|DELETE|FLUSH|KILL|RESET|SHOW (GLOBAL|CREATE)|(CREATE|ALTER|DROP) (USER|TABLE|DATABASE)) "#;
-    let found = files_with(&["controllers", "instance_manager", "jobs", "plugin"], sql);
+    let found = files_with(&["controllers", "../crates/baton-instance", "jobs", "../crates/baton-plugin"], sql);
     assert_eq!(found, ["src/controllers/routing/clients/proxysql.rs"]);
 }
 
 /// Checks whether the file is a module that its parent declares with `#[cfg(test)]`, or is below such a module.
 fn is_unit_test(path: &str) -> bool {
     let Some((parent, name)) = path.trim_end_matches(".rs").rsplit_once('/') else { return false };
-    let Ok(text) = fs::read_to_string(root().join(format!("{parent}.rs"))) else { return false };
-    Regex::new(&format!(r"#\[cfg\(test\)\]\s*(pub\S* )?mod {name};")).unwrap().is_match(&text) || is_unit_test(parent)
+    let file = if parent.ends_with("src") { format!("{parent}/lib.rs") } else { format!("{parent}.rs") };
+    let Ok(text) = fs::read_to_string(root().join(file)) else { return false };
+    let mut declarations = text.split("#[cfg(test)]\n").skip(1).filter_map(|rest| rest.lines().next());
+    declarations.any(|line| line.ends_with(&format!("mod {name};"))) || is_unit_test(parent)
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn every_reason_of_a_condition_is_explained() {
     let categories = captures(
         r#"=> "([A-Z]\w+)""#,
         &[
-            "src/controllers/cluster/validate.rs",
+            "src/controllers/cluster/validation.rs",
             "src/controllers/cluster/claims.rs",
             "src/k8s/secrets.rs",
             "src/controllers/routing/services.rs",

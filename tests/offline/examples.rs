@@ -126,7 +126,7 @@ fn unexplained(schema: &Value, found: &mut Vec<String>) {
 fn every_pattern_has_a_message_that_says_what_to_write() {
     let mut found = Vec::new();
     schemas().values().for_each(|schema| unexplained(schema, &mut found));
-    assert_eq!(found, [""; 0], "add these to crates/baton-api/src/patterns.rs");
+    assert_eq!(found, [""; 0], "add these to crates/baton-api/src/v1alpha1/patterns.rs");
 }
 
 /// Collects the messages of the CEL rules that are evaluated for `object`, which are the rules of the fields that it

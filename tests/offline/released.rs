@@ -20,12 +20,18 @@ mod release_0b8b100 {
     mod traits;
 }
 
+#[path = "../released/fe3853c"]
+mod release_fe3853c {
+    #[rustfmt::skip]
+    mod library;
+}
+
 use std::{fs, path::PathBuf};
 
 use serde_json::Value;
 
 /// The commits of all releases, oldest first.
-const RELEASES: [&str; 2] = ["6b150e1", "0b8b100"];
+const RELEASES: [&str; 3] = ["6b150e1", "0b8b100", "fe3853c"];
 
 fn path(release: &str, name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release).join(name)

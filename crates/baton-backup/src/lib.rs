@@ -12,6 +12,8 @@
 //! | [`archiver`], `replay_options`, `shutdown` | Follows the primary's binary log, and records how to apply it. |
 
 pub mod archiver;
+#[doc(hidden)]
+pub mod assignments;
 mod blob;
 pub mod catalog;
 mod cut;
@@ -20,6 +22,10 @@ pub mod drops;
 mod error;
 #[doc(hidden)]
 pub mod estimate;
+#[doc(hidden)]
+pub mod export;
+#[doc(hidden)]
+pub mod files;
 #[doc(hidden)]
 pub mod findings;
 pub mod format;

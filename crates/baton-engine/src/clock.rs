@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+#[cfg(unix)]
 use rustix::time::{ClockId, clock_gettime};
 
 use super::ports::Clock;
@@ -11,7 +12,7 @@ use baton_core::model::time::Mono;
 /// treat the time before a suspend as the present. No clock can detect a halt of the whole hypervisor.
 #[cfg(target_os = "linux")]
 const FORWARD: ClockId = ClockId::Boottime;
-#[cfg(not(target_os = "linux"))]
+#[cfg(all(unix, not(target_os = "linux")))]
 const FORWARD: ClockId = ClockId::Monotonic;
 
 /// Initial reading of the monotonic clock, in milliseconds. The offset makes times before the process started
@@ -32,6 +33,14 @@ impl SystemClock {
     }
 }
 
+/// Only the plugin runs on Windows, and it holds no Lease.
+#[cfg(not(unix))]
+fn forward() -> Duration {
+    static FIRST: std::sync::LazyLock<std::time::Instant> = std::sync::LazyLock::new(std::time::Instant::now);
+    FIRST.elapsed()
+}
+
+#[cfg(unix)]
 fn forward() -> Duration {
     Duration::try_from(clock_gettime(FORWARD)).unwrap_or_default()
 }

@@ -44,6 +44,8 @@ pub mod last_commits;
 pub mod local;
 pub mod login;
 pub mod options;
+#[doc(hidden)]
+pub mod password_hash;
 mod passwords;
 pub mod privileges;
 pub mod probe;

@@ -1,9 +1,8 @@
-//! The commands that search the archive. The plugin takes the same arguments, and passes them on.
+//! The commands that search the archive.
 
-use clap::Args;
-use jiff::Timestamp;
+use baton_plugin::cli::search::{Changes, Drops};
 
-use super::super::{print_line, time::parse_past};
+use super::super::print_line;
 use crate::{
     backup::{
         Kind, Result,
@@ -14,72 +13,16 @@ use crate::{
     mysql::binlog::changes::RowCounts,
 };
 
-/// Arguments of `find-drop`.
-#[derive(Debug, Args)]
-pub(in crate::cli) struct Drops {
-    /// DATABASE.TABLE, or the name of a table or database. Default: any.
-    name: Option<String>,
-    /// Maximum number of transactions to print.
-    #[arg(long, default_value_t = 5)]
-    limit: usize,
-    /// Earliest commit, as a time or as an age such as 2h. Default: the start of the archive.
-    #[arg(long, value_parser = parse_past)]
-    since: Option<Timestamp>,
-    /// Latest commit, as a time or as an age. Default: the end of the archive.
-    #[arg(long, value_parser = parse_past)]
-    until: Option<Timestamp>,
+pub(super) async fn drops(args: Drops, repository: &Repository) -> Result<()> {
+    let what = format!("DROP or TRUNCATE of {}", args.name.as_deref().unwrap_or("any table"));
+    let query = Query { wanted: Wanted::Drops(args.name), since: args.since, until: args.until };
+    print_all(repository, &query, args.limit, &what).await
 }
 
-/// Arguments of `find-changes`.
-#[derive(Debug, Args)]
-pub(in crate::cli) struct Changes {
-    /// DATABASE.TABLE, or the name of a table or database.
-    name: String,
-    /// Print only the transactions that changed at least this number of its rows, or its definition.
-    #[arg(long, default_value_t = 1)]
-    min_rows: u64,
-    /// Maximum number of transactions to print.
-    #[arg(long, default_value_t = 20)]
-    limit: usize,
-    /// Earliest commit, as a time or as an age such as 2h. Default: the start of the archive.
-    #[arg(long, value_parser = parse_past)]
-    since: Option<Timestamp>,
-    /// Latest commit, as a time or as an age. Default: the end of the archive.
-    #[arg(long, value_parser = parse_past)]
-    until: Option<Timestamp>,
-}
-
-impl Drops {
-    /// Returns the arguments of `baton repository`.
-    pub(in crate::cli) fn arguments(self) -> Vec<String> {
-        let flags = flags(self.limit, self.since, self.until);
-        ["find-drop".to_owned()].into_iter().chain(flags).chain(self.name).collect()
-    }
-
-    pub(super) async fn run(self, repository: &Repository) -> Result<()> {
-        let what = format!("DROP or TRUNCATE of {}", self.name.as_deref().unwrap_or("any table"));
-        let query = Query { wanted: Wanted::Drops(self.name), since: self.since, until: self.until };
-        print_all(repository, &query, self.limit, &what).await
-    }
-}
-
-impl Changes {
-    /// Returns the arguments of `baton repository`.
-    pub(in crate::cli) fn arguments(self) -> Vec<String> {
-        let start = ["find-changes".to_owned(), format!("--min-rows={}", self.min_rows)];
-        start.into_iter().chain(flags(self.limit, self.since, self.until)).chain([self.name]).collect()
-    }
-
-    pub(super) async fn run(self, repository: &Repository) -> Result<()> {
-        let what = format!("such change of {}", self.name);
-        let query = Query { wanted: Wanted::Changes(self.name, self.min_rows), since: self.since, until: self.until };
-        print_all(repository, &query, self.limit, &what).await
-    }
-}
-
-fn flags(limit: usize, since: Option<Timestamp>, until: Option<Timestamp>) -> impl Iterator<Item = String> {
-    let times = [since.map(|time| format!("--since={time}")), until.map(|time| format!("--until={time}"))];
-    times.into_iter().flatten().chain([format!("--limit={limit}"), "--".to_owned()])
+pub(super) async fn changes(args: Changes, repository: &Repository) -> Result<()> {
+    let what = format!("such change of {}", args.name);
+    let query = Query { wanted: Wanted::Changes(args.name, args.min_rows), since: args.since, until: args.until };
+    print_all(repository, &query, args.limit, &what).await
 }
 
 /// Prints each transaction as soon as it is found.

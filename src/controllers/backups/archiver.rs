@@ -18,16 +18,19 @@ use super::{
     pods::{self, ARCHIVER, Builder, LABEL_COMPONENT},
 };
 use crate::{
-    api::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::backup::archiver_name},
     backup::protocol::{ASSIGN, ArchiveReport, Assignment},
-    controllers::instances::{certificates, digest, manager::Managers, observe::pod_problem},
+    controllers::{
+        instances::{certificates, manager::Managers, observe::pod_problem},
+        model::digest,
+    },
     core::{instances::protocol::CONTROL_PORT, model::id::ServerAddr},
-    k8s::restored::is_orphan,
     k8s::{
         apply::apply,
         cache::list_selected,
         deadline::{CallError, call},
+        restored::is_orphan,
     },
+    v1alpha1::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::backup::archiver_name},
 };
 
 /// Annotation on the Deployment: a hash of the spec that Baton has applied.

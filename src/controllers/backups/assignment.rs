@@ -5,7 +5,17 @@ use std::collections::BTreeSet;
 use kube::ResourceExt;
 
 use crate::{
-    api::{
+    backup::{
+        format::{FORMAT, History},
+        protocol::{Assignment, Server, Sources},
+        repository::Settings,
+        retention::Retention,
+    },
+    controllers::{
+        instances::engine_view::EngineView,
+        model::{connect::Connect, repository::history_id},
+    },
+    v1alpha1::{
         MysqlCluster,
         mysql_cluster::{
             Backup,
@@ -13,20 +23,7 @@ use crate::{
             instances::status::{InstanceStatus, Membership},
         },
     },
-    backup::{
-        format::{FORMAT, History},
-        protocol::{Assignment, Server, Sources},
-        repository::Settings,
-        retention::Retention,
-    },
-    controllers::{instances::engine_view::EngineView, model::connect::Connect},
 };
-
-/// Returns the name of a cluster's directory in the repository, which is called its history. A recreated cluster gets
-/// another directory, so that it cannot damage the backups of the earlier cluster.
-pub(crate) fn history_id(cluster: &MysqlCluster) -> String {
-    format!("{}-{}", cluster.name_any(), cluster.uid().unwrap_or_default().chars().take(8).collect::<String>())
-}
 
 pub(super) fn build(
     cluster: &MysqlCluster,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{archiver, status};
-use crate::{api::common::Truth, k8s::conditions::DesiredCondition};
+use crate::{k8s::conditions::DesiredCondition, v1alpha1::common::Truth};
 
 /// Time for which a failure of the archiver must last before the status shows it.
 const GRACE: Duration = Duration::from_secs(10);

@@ -9,21 +9,20 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    assignment::history_id,
     objects::{Objects, phase},
     pods,
 };
 use crate::{
-    api::{
-        MysqlBackup, MysqlBackupSpec, MysqlBackupStatus, MysqlCluster,
-        mysql_backup::{BackupPhase, LABEL_SCHEDULE, Verify, timeout},
-    },
     backup::protocol::Summary,
-    controllers::instances::digest,
+    controllers::model::{digest, repository::history_id},
     k8s::{
         conditions::{self, cut},
         deadline::{CallError, call},
         status::write_once,
+    },
+    v1alpha1::{
+        MysqlBackup, MysqlBackupSpec, MysqlBackupStatus, MysqlCluster,
+        mysql_backup::{BackupPhase, LABEL_SCHEDULE},
     },
 };
 
@@ -105,7 +104,7 @@ pub(super) async fn follow(
         let (cluster_name, hash) =
             (cluster.name_any(), digest(&json!([cluster.uid(), summary.revision, summary.backups])));
         let metadata = pods::metadata(format!("{cluster_name}-auto-{hash}"), &cluster_name, cluster);
-        let spec = MysqlBackupSpec { cluster_name, verify: Verify::Start, keep: false, timeout: timeout() };
+        let spec = MysqlBackupSpec::new(cluster_name);
         create(client, MysqlBackup { metadata, spec, status: None }, "").await?;
     }
     Ok(())

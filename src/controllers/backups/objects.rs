@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kube::{ResourceExt, core::DeserializeGuard};
 
 use super::status;
-use crate::api::{MysqlBackup, MysqlBackupSchedule, MysqlBackupStatus, MysqlCluster, mysql_backup::BackupPhase};
+use crate::v1alpha1::{MysqlBackup, MysqlBackupSchedule, MysqlBackupStatus, MysqlCluster, mysql_backup::BackupPhase};
 
 /// A cluster with its backups and schedules. They come from watch caches, and may be slightly stale.
 #[derive(Debug, Clone, Default)]

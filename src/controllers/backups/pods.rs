@@ -21,9 +21,19 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-use super::repository;
 use crate::{
-    api::{
+    backup::{plan::Target, protocol::Sources},
+    controllers::{
+        instances::{InstanceSettings, containers, template},
+        model::repository,
+    },
+    core::instances::{protocol::CONTROL_PORT, settings},
+    k8s::jobs::{
+        self,
+        options::PodOptions,
+        pod::{mount, secret_volume, text},
+    },
+    v1alpha1::{
         LABEL_CLUSTER, MysqlBackup, MysqlCluster,
         mysql_backup::Verify,
         mysql_cluster::{
@@ -32,14 +42,6 @@ use crate::{
             instances::{Resources, names, status::RevisionStatus},
         },
         quantity::Quantity,
-    },
-    backup::{plan::Target, protocol::Sources},
-    controllers::instances::{InstanceSettings, containers, template},
-    core::instances::{protocol::CONTROL_PORT, settings},
-    k8s::jobs::{
-        self,
-        options::PodOptions,
-        pod::{mount, secret_volume, text},
     },
 };
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use kube::{Api, Client, ResourceExt};
-use serde::Deserialize;
 use serde_json::json;
 use tokio::{sync::watch, time::Instant};
 
@@ -15,19 +14,11 @@ use super::{
     lifecycle,
     objects::{self, Objects},
     pods::Builder,
-    repository,
     run::{self, Context},
     schedules,
     status::{self, Rendering},
 };
 use crate::{
-    api::{
-        MysqlBackupStatus, MysqlCluster, MysqlClusterStatus,
-        additions::BackupAdditions,
-        common::Truth,
-        mysql_backup::BackupPhase,
-        mysql_cluster::backup::{ARCHIVING, BACKED_UP},
-    },
     backup::{
         protocol::{ArchiveReport, Assignment, Sources},
         repository::Settings,
@@ -35,22 +26,27 @@ use crate::{
     controllers::{
         control_loop::per_cluster::ClusterController,
         instances::{
-            InstanceSettings, digest,
+            InstanceSettings,
             engine_view::{EngineView, Marks},
             manager::Managers,
+        },
+        model::{
+            digest,
+            repository::{self, history_id},
         },
         shared::Shared,
     },
     core::model::id::{ClusterKey, ServerAddr},
-    k8s::{
-        cache::get_with_spec,
-        deadline::{CallError, call},
-        secrets::SecretError,
-        stored_cluster,
-    },
+    k8s::{deadline::CallError, secrets::SecretError, stored_cluster},
     telemetry::event::{
         Event,
         backups::{ArchiveProblem, BackupFinished, BackupsForgotten, BackupsObserved, RestoreEstimated},
+    },
+    v1alpha1::{
+        MysqlBackupStatus, MysqlCluster, MysqlClusterStatus,
+        common::Truth,
+        mysql_backup::BackupPhase,
+        mysql_cluster::backup::{ARCHIVING, BACKED_UP},
     },
 };
 
@@ -59,12 +55,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the Secrets and the Deployment are read again.
 const REFRESH: Duration = Duration::from_secs(10);
 
-/// The content of the Secrets and of the spec that the operator needs to give the pods their assignment.
+/// The content of the Secrets that the operator needs to give the pods their assignment.
 #[derive(Clone)]
 struct Support {
     repository: Settings,
     identity: Managers,
-    additions: BackupAdditions,
 }
 
 /// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
@@ -182,7 +177,7 @@ impl BackupController {
             }
         }?;
         let sources = self.sources(cluster).await;
-        let last = objects.finished(&assignment::history_id(cluster)).last().and_then(|(backup, _)| backup.uid());
+        let last = objects.finished(&history_id(cluster)).last().and_then(|(backup, _)| backup.uid());
         let (spec, revision) = (self.builder(cluster)?.spec, digest(&json!([version, last])));
         Ok((support.identity, assignment::build(cluster, spec, support.repository, sources, revision)))
     }
@@ -191,15 +186,12 @@ impl BackupController {
         let builder = self.builder(cluster)?;
         let identity = Box::pin(archiver::ensure(self.api(), &builder)).await?;
         let secrets = Api::namespaced(self.api().clone(), &self.key.namespace);
-        let clusters = Api::<MysqlCluster>::namespaced(self.api().clone(), &self.key.namespace);
-        let stored = Box::pin(call("read the MysqlCluster", get_with_spec(clusters, &self.key.name))).await?;
-        let stored = stored.map(|(_, mut spec)| spec["backup"].take()).unwrap_or_default();
         let repository =
-            repository::settings(&secrets, &builder.spec.repository, &stored).await.map_err(|error| match error {
+            repository::settings(&secrets, &builder.spec.repository).await.map_err(|error| match error {
                 SecretError::Call(error) => error.into(),
                 error => Problem::new(error.category(), error),
             })?;
-        Ok(Support { repository, identity, additions: BackupAdditions::deserialize(&stored).unwrap_or_default() })
+        Ok(Support { repository, identity })
     }
 
     async fn sources(&mut self, cluster: &MysqlCluster) -> Sources {
@@ -264,11 +256,11 @@ impl BackupController {
             self.shared.registry.set_archived(&self.key, report.archived.clone());
             self.report = Some(report);
         }
-        let (before, history) = (cluster.status.clone().unwrap_or_default(), &assignment::history_id(cluster));
+        let (before, history) = (cluster.status.clone().unwrap_or_default(), &history_id(cluster));
         let (report, archiving, now) = (self.report.as_ref(), archiving.as_ref(), Timestamp::now());
         let status =
             Rendering { history, objects, report, archiving, now }.status(&before, cluster.metadata.generation);
-        self.measure(&status, lag_ms);
+        self.measure(cluster, &status, lag_ms);
         // A failover or switchover writes the same status by compare-and-swap, and a conflict would delay it.
         let recovering = self.shared.registry.view(&self.key).is_some_and(|view| view.recovering.is_some());
         if status == before || recovering || !self.shared.leads() {
@@ -283,7 +275,7 @@ impl BackupController {
         Ok(())
     }
 
-    fn measure(&self, status: &MysqlClusterStatus, lag_ms: Option<u64>) {
+    fn measure(&self, cluster: &MysqlCluster, status: &MysqlClusterStatus, lag_ms: Option<u64>) {
         let backup = status.backup.as_ref();
         let newest = backup.and_then(|it| it.backups.iter().rfind(|backup| backup.problem.is_none()));
         BackupsObserved {
@@ -294,11 +286,15 @@ impl BackupController {
             lag_s: lag_ms.map(|ms| ms / 1000),
         }
         .emit(&self.shared.metrics);
-        let support = self.support.as_ref().and_then(|(.., support)| support.as_ref().ok());
         RestoreEstimated {
             cluster: &self.key,
             expected_s: self.report.as_ref().and_then(|report| report.restore_s),
-            limit_s: support.and_then(|it| it.additions.restore_time_limit).map(|limit| limit.as_ms() / 1000),
+            limit_s: cluster
+                .spec
+                .backup
+                .as_ref()
+                .and_then(|it| it.restore_time_limit)
+                .map(|limit| limit.as_ms() / 1000),
         }
         .emit(&self.shared.metrics);
     }

@@ -14,24 +14,26 @@ use super::{
     Problem, archiver, lifecycle,
     objects::{is_finished, phase},
     pods::{self, Builder},
-    repository,
 };
 use crate::{
-    api::{
-        MysqlBackup, MysqlBackupStatus,
-        mysql_backup::{BackupPhase, RestoreTest, TestResult},
-        mysql_cluster::backup::RestoreTarget,
-    },
     backup::{
         plan::Target,
         protocol::{ASSIGN, Assignment, BackupResult},
     },
-    controllers::instances::{architecture, manager::Managers, observe::pod_problem},
+    controllers::{
+        instances::{architecture, manager::Managers, observe::pod_problem},
+        model::repository,
+    },
     core::model::id::ServerAddr,
     k8s::{
-        cache::{get_with_spec, list_selected},
+        cache::{get, list_selected},
         deadline::{CallError, call},
         jobs::{Outcome, outcome},
+    },
+    v1alpha1::{
+        MysqlBackup, MysqlBackupStatus,
+        mysql_backup::{BackupPhase, RestoreTest, TestResult},
+        mysql_cluster::backup::RestoreTarget,
     },
 };
 
@@ -101,15 +103,16 @@ pub(super) async fn advance(
     let (backups, jobs) =
         (Api::<MysqlBackup>::namespaced(client.clone(), &namespace), Api::namespaced(client.clone(), &namespace));
     // The cached `MysqlBackup` may still be unfinished after its Job was deleted, and would then get a second Job.
-    let backup = Box::pin(call("read the MysqlBackup", get_with_spec(backups, &cached.name_any()))).await?;
-    let Some((backup, spec)) = backup.filter(|(it, _)| !is_finished(it) && it.metadata.deletion_timestamp.is_none())
-    else {
+    let backup = Box::pin(call("read the MysqlBackup", get(backups, &cached.name_any()))).await?;
+    let Some(backup) = backup.filter(|it| !is_finished(it) && it.metadata.deletion_timestamp.is_none()) else {
         return Ok(None);
     };
     let (name, mut status) = (pods::job_name(&backup), backup.status.clone().unwrap_or_default());
     status.history = status.history.or_else(|| Some(context.ok()?.assignment.history.id.clone()));
     let test_only =
-        serde_json::from_value::<RestoreTarget>(spec["testOnly"].clone()).ok().map(|to| repository::target(&to));
+        backup.spec.test_only.clone().map(|to| {
+            repository::target(&RestoreTarget { time: to.time, before_gtid: to.before_gtid, backup: to.backup })
+        });
     status.test_only = test_only.is_some();
     let job: Option<Job> = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
     let mut keep_job = false;

@@ -6,14 +6,14 @@ use kube::{Api, Client, ResourceExt};
 
 use super::{Problem, cron::Schedule, lifecycle, objects::Objects, pods};
 use crate::{
-    api::{
-        MysqlBackup, MysqlBackupSchedule, MysqlBackupScheduleStatus, MysqlBackupSpec, common::Truth,
-        mysql_backup::LABEL_SCHEDULE,
-    },
     k8s::{
         conditions::{self, DesiredCondition},
         deadline::CallError,
         status::write_once,
+    },
+    v1alpha1::{
+        MysqlBackup, MysqlBackupSchedule, MysqlBackupScheduleStatus, MysqlBackupSpec, common::Truth,
+        mysql_backup::LABEL_SCHEDULE,
     },
 };
 
@@ -53,13 +53,10 @@ pub(super) async fn reconcile(
         // The name is derived from `status.lastScheduleTime`, so that a retry creates no second backup.
         let (spec, backup_name) = (&schedule.spec, format!("{name}-{}", due.as_second() / 60));
         let metadata = pods::metadata(backup_name, &spec.cluster_name, schedule);
-        let spec = MysqlBackupSpec {
-            cluster_name: spec.cluster_name.clone(),
-            verify: spec.verify,
-            keep: false,
-            timeout: spec.timeout,
-        };
-        lifecycle::create(client, MysqlBackup { metadata, spec, status: None }, &name).await?;
+        let mut backup = MysqlBackupSpec::new(spec.cluster_name.clone());
+        backup.verify = spec.verify;
+        backup.timeout = spec.timeout;
+        lifecycle::create(client, MysqlBackup { metadata, spec: backup, status: None }, &name).await?;
         last = Some(Time(now));
     }
     let next = due(schedule, last.as_ref(), blocked);

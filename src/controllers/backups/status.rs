@@ -5,15 +5,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Problem, objects::Objects, schedules};
 use crate::{
-    api::{
-        MysqlCluster, MysqlClusterStatus,
-        common::{Duration, Truth},
-        mysql_backup::{BackupPhase, TestResult},
-        mysql_cluster::backup::{
-            ARCHIVING, BACKED_UP,
-            status::{BackupStatus, StoredBackup, TimeRange},
-        },
-    },
     backup::{
         Kind,
         catalog::Range,
@@ -22,6 +13,15 @@ use crate::{
     controllers::instances::members::{CREATING, STOPPED},
     core::report::printable,
     k8s::conditions::{self, DesiredCondition, cut},
+    v1alpha1::{
+        MysqlCluster, MysqlClusterStatus,
+        common::{Duration, Truth},
+        mysql_backup::{BackupPhase, TestResult},
+        mysql_cluster::backup::{
+            ARCHIVING, BACKED_UP,
+            status::{BackupStatus, StoredBackup, TimeRange},
+        },
+    },
 };
 
 /// Lag that the archiver may have in addition to twice `spec.backup.archive.interval`, in milliseconds.

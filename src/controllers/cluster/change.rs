@@ -1,9 +1,9 @@
 //! Messages from the controller to the engine, one for each change to a cluster.
 
-use super::validate::Desired;
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlSwitchover},
+    controllers::cluster::validation::Desired,
     core::model::id::ClusterKey,
+    v1alpha1::{MysqlFailover, MysqlOperation, MysqlSwitchover},
 };
 
 pub use crate::controllers::model::resources::Refusal;

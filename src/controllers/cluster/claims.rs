@@ -5,7 +5,7 @@
 //! loser is not managed at all, because two policies on one server would undo each other, and it owns nothing.
 //!
 //! These ownership claims never cross namespaces, because a user can write anything into a spec. Between namespaces,
-//! [`super::ownership`] and `controllers::routing::ownership` decide from what the servers and the proxies report.
+//! [`crate::controllers::shared::ownership`] and `controllers::routing::ownership` decide from what the servers and the proxies report.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,13 +15,13 @@ use std::{
 use jiff::Timestamp;
 use tokio::sync::watch;
 
-use crate::core::{
-    model::id::{ClusterKey, ServerAddr},
-    report::reason::Reason,
+use crate::{
+    controllers::shared::ownership::DUPLICATE_SERVER,
+    core::{
+        model::id::{ClusterKey, ServerAddr},
+        report::reason::Reason,
+    },
 };
-
-/// Condition reason of a `MysqlCluster` whose server or topology belongs to another `MysqlCluster`.
-pub(super) const DUPLICATE_SERVER: &str = "DuplicateServer";
 
 /// The cluster name, servers and routes that one `MysqlCluster` asks to own.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,14 +5,12 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 
 use crate::{
-    api::MysqlClusterSpec,
     k8s::secrets::{Loaded, SecretError, fetch},
+    v1alpha1::MysqlClusterSpec,
 };
 
-pub use crate::controllers::model::{
-    key_of,
-    pods::{Place, Places, PodServer, servers_of},
-};
+pub use crate::compat::controllers::key_of;
+pub use crate::controllers::model::pods::{Place, Places, PodServer, servers_of};
 
 /// The keys of the credentials Secret.
 const ACCOUNT_KEYS: [&str; 4] = ["username", "password", "replication-username", "replication-password"];
@@ -38,7 +36,7 @@ impl Secrets {
     ///
     /// # Errors
     /// The [`SecretError`] of the first Secret that cannot be read.
-    pub async fn read(api: &Api<Secret>, spec: &MysqlClusterSpec) -> Result<Self, SecretError> {
+    pub(crate) async fn load(api: &Api<Secret>, spec: &MysqlClusterSpec) -> Result<Self, SecretError> {
         let optional = |name: Option<String>, keys: &'static [&'static str]| async move {
             match name {
                 Some(name) => fetch(api, &name).await?.only(keys, PEM_MAX).map(Some),
@@ -54,7 +52,7 @@ impl Secrets {
 
     /// Checks whether these are the Secrets that `spec` names.
     #[must_use]
-    pub fn are_of(&self, spec: &MysqlClusterSpec) -> bool {
+    pub(crate) fn belong_to(&self, spec: &MysqlClusterSpec) -> bool {
         let name = |loaded: &Option<Loaded>| loaded.as_ref().map(|loaded| loaded.name().to_owned());
         self.credentials.name() == spec.credentials.secret_name
             && name(&self.ca) == spec.tls.ca_secret_name

@@ -3,14 +3,14 @@
 use jiff::Timestamp;
 
 use crate::{
-    controllers::{cluster::validate, failover::history::history_at, model::resources::Objects},
+    controllers::{cluster::validation, failover::history::history_at, model::resources::Objects},
     core::model::id::ClusterKey,
     engine::facts::{Desired, History},
     mysql::options::{Account, Options},
 };
 
 /// Converts the validated spec into the engine's desired state.
-pub(crate) fn desired(spec: &validate::Desired) -> Desired {
+pub(crate) fn desired(spec: &validation::Desired) -> Desired {
     Desired {
         // If the operator does not manage semi-sync, the persisted set of semi-sync replicas is not maintained and may
         // be stale. Ignore it.
@@ -49,7 +49,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::{cluster::validate::tests::desired as validated, model::connect::session_options};
+    use crate::controllers::{cluster::validation::tests::desired as validated, model::connect::session_options};
 
     #[tokio::test]
     async fn sessions_restart_when_the_networks_or_the_previous_account_change() {

@@ -20,25 +20,30 @@ use tokio_util::sync::CancellationToken;
 use super::{
     change::{Change, ClusterChange, Refusal},
     claims::Claims,
-    dereference::{Place, Places, key_of},
+    dereference::{Place, Places},
     grouped::Grouped,
-    ownership::Owners,
-    reconcile::{Inputs, Reconciler},
+    reconcile::{Channels, Reconciler},
     secret_cache::SecretCache,
     status::Problem,
 };
 use crate::{
-    api::{MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlRegistrationSpec, MysqlSwitchover},
-    controllers::{failover::finalizers::Finalizers, routing::ownership::RouteClaims, shards::Shards},
+    controllers::{
+        failover::finalizers::Finalizers,
+        model::{self, key_of},
+        shared::{ownership::Owners, route_claims::RouteClaims, shards::Shards},
+    },
     core::model::id::ClusterKey,
     k8s::{
         audit::log_change,
         recovery_switch::{Recoveries, RecoverySwitchReceiver},
         watches::Watches,
     },
+    v1alpha1::{
+        MysqlCluster, MysqlFailover, MysqlOperation, MysqlRegistration, MysqlRegistrationSpec, MysqlSwitchover,
+    },
 };
 
-pub use crate::controllers::model::Known;
+pub use crate::compat::controllers::Known;
 
 /// Capacity of the queue of requests to read a cluster's Secrets again.
 const REREADS_MAX: usize = 64;
@@ -66,7 +71,7 @@ pub struct Controller {
     finalizers: Finalizers,
     reread: broadcast::Sender<ClusterKey>,
     synced: watch::Sender<bool>,
-    known: watch::Sender<Known>,
+    known: watch::Sender<model::Known>,
     secret_cache: SecretCache,
     shards: Option<Shards>,
 }
@@ -107,7 +112,7 @@ impl Controller {
     #[must_use]
     pub fn new(client: &Client, scope: Scope, changes: mpsc::Sender<ClusterChange>) -> Self {
         let reread = broadcast::Sender::new(REREADS_MAX);
-        let (synced, known) = (watch::Sender::new(false), watch::Sender::new(Known::new()));
+        let (synced, known) = (watch::Sender::new(false), watch::Sender::new(model::Known::new()));
         let (client, switch) = (DebugClient(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
         let (claims, owners, routes, finalizers, secret_cache) = Default::default();
         Self {
@@ -153,7 +158,7 @@ impl Controller {
 
     /// Returns a receiver of all clusters with their latest status, including the rejected ones.
     #[must_use]
-    pub fn known(&self) -> watch::Receiver<Known> {
+    pub(crate) fn clusters(&self) -> watch::Receiver<model::Known> {
         self.known.subscribe()
     }
 
@@ -320,7 +325,7 @@ impl LoopState {
         self.publish(key, &object);
         let object = watch::Sender::new(object);
         let registered = watch::Sender::new(self.registered.get(key).cloned().unwrap_or_default());
-        let inputs = Inputs {
+        let inputs = Channels {
             object: object.subscribe(),
             places: self.places.subscribe(),
             acts: self.controller.switch.clone(),
@@ -329,7 +334,7 @@ impl LoopState {
             claims: self.controller.claims.clone(),
             changes: self.controller.changes.clone(),
         };
-        let reconciler = Reconciler::new(&self.controller.client.0, key.clone(), inputs)
+        let reconciler = Reconciler::with_channels(&self.controller.client.0, key.clone(), inputs)
             .sharing(self.controller.secret_cache.clone(), self.controller.shards.as_ref());
         let before = self.ending.remove(key);
         let handle = tokio::spawn(async move {

@@ -1,6 +1,7 @@
 //! Reads one `MysqlCluster` and the objects that it refers to, without watches. Used by the Job that executes a single
 //! recovery and then exits.
 
+use baton_client::registrations::registered;
 use jiff::Timestamp;
 use k8s_openapi::{
     api::core::v1::{Node, Pod},
@@ -11,17 +12,18 @@ use kube::{Api, Client, ResourceExt, api::ListParams, core::Selector};
 use super::{
     dereference::{Place, Places, Secrets, servers_of},
     registration::merge_registration,
-    validate::{Desired, Invalid, validate},
 };
 use crate::{
-    api::{MysqlCluster, MysqlFailover},
-    controllers::instances::members,
+    controllers::{
+        cluster::validation::{Desired, Invalid, validate},
+        instances::members,
+    },
     k8s::{
         deadline::{CallError, call},
         recovery_switch::Recoveries,
-        registrations::registered,
         secrets::SecretError,
     },
+    v1alpha1::{MysqlCluster, MysqlFailover},
 };
 
 /// Failure to load a cluster's desired state.
@@ -50,7 +52,7 @@ pub async fn of_record(client: &Client, namespace: &str, name: &str) -> Result<D
     let record = call("read the MysqlFailover", records.get(name)).await?;
     let clusters: Api<MysqlCluster> = Api::namespaced(client.clone(), namespace);
     let cluster = call("read the MysqlCluster", clusters.get(&record.spec.cluster_name)).await?.with_generated_names();
-    let secrets = Secrets::read(&Api::namespaced(client.clone(), namespace), &cluster.spec).await?;
+    let secrets = Secrets::load(&Api::namespaced(client.clone(), namespace), &cluster.spec).await?;
     let instances = pods(client, namespace, members::selector(&cluster)).await?;
     let pods = pods(client, namespace, cluster.spec.pod_selector.clone()).await?;
     let places = if pods.is_empty() && instances.is_empty() { Places::new() } else { places(client).await? };

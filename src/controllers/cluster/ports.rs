@@ -1,10 +1,7 @@
 //! Implements the engine's ports for one cluster: MySQL sessions, MysqlFailover records, routing, leadership and the
 //! clock.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicUsize, Ordering},
-};
+use std::sync::Arc;
 
 use tokio::sync::watch;
 
@@ -19,10 +16,11 @@ use crate::{
         model::resources::Objects,
         proxy::Proxies,
         routing::services::Routing,
+        shared::shutdown::Shutdown,
     },
     core::{
         failover::{
-            recovery::{FailedRole, JobReservation, Recovery},
+            recovery::{JobReservation, Recovery},
             request::Request,
             switchover::Checked,
         },
@@ -73,66 +71,6 @@ pub(crate) struct ClusterPorts {
     pub(crate) reporter: RecoveryReporter,
     pub(crate) shutdown: Shutdown,
     pub(crate) limiter: RecoveryLimiter,
-}
-
-/// Coordinates a shutdown or step-down with the tasks that act on servers. Clones share their state.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Shutdown {
-    /// Whether this process is about to stop or step down.
-    started: Arc<AtomicBool>,
-    /// Whether a failover was blocked because of the shutdown.
-    failover_blocked: Arc<AtomicBool>,
-    /// Number of statements that allow or block writes, have had no response, and may still reach their server.
-    pending_statements: Arc<AtomicUsize>,
-}
-
-impl Shutdown {
-    /// Blocks the start of new recoveries.
-    pub(crate) fn begin(&self) {
-        self.started.store(true, Ordering::SeqCst);
-    }
-
-    /// Fails once the shutdown has begun. A recovery that started now could be interrupted, and clients would have to
-    /// wait for the next leader to resume it.
-    fn check_running(&self) -> Result<(), JournalError> {
-        if self.started.load(Ordering::SeqCst) {
-            return Err(JournalError::Unavailable(
-                "this operator replica is shutting down or giving up leadership".to_owned(),
-            ));
-        }
-        Ok(())
-    }
-
-    /// Checks whether `recovery` may start, just before its record is created. Remembers a blocked failover, because
-    /// that cluster's clients now wait for the next leader.
-    fn check_recovery(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        let permitted = self.check_running();
-        if permitted.is_err() && recovery.part == FailedRole::Primary && !recovery.cause.is_switchover() {
-            self.failover_blocked.store(true, Ordering::SeqCst);
-        }
-        permitted
-    }
-
-    /// Checks whether a blocked failover is waiting for the next leader.
-    pub(crate) fn has_blocked_failover(&self) -> bool {
-        self.failover_blocked.load(Ordering::SeqCst)
-    }
-
-    /// Checks whether a statement that allows or blocks writes may still reach a server.
-    pub(crate) fn has_pending_statement(&self) -> bool {
-        self.pending_statements.load(Ordering::SeqCst) > 0
-    }
-
-    /// Counts a statement as pending until the server responds. It stays pending forever if contact with the server
-    /// fails or the future is dropped.
-    async fn track<T>(&self, statement: impl Future<Output = Result<T, ActionError>>) -> Result<T, ActionError> {
-        self.pending_statements.fetch_add(1, Ordering::SeqCst);
-        let result = statement.await;
-        if !matches!(result, Err(ActionError::Contact { .. })) {
-            self.pending_statements.fetch_sub(1, Ordering::SeqCst);
-        }
-        result
-    }
 }
 
 impl std::fmt::Debug for ClusterPorts {

@@ -7,8 +7,7 @@ use secrecy::ExposeSecret;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::validate::Account;
-use crate::api::MysqlClusterSpec;
+use crate::{controllers::cluster::validation::Account, v1alpha1::MysqlClusterSpec};
 
 /// A MySQL account, with the last spec under which it was the current one.
 struct Use {

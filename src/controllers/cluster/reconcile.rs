@@ -23,7 +23,6 @@ use kube::{
     core::Selector,
     runtime::watcher::{self, Event},
 };
-
 use tokio::{
     sync::{broadcast, mpsc, watch},
     time::{Instant, sleep_until},
@@ -37,16 +36,14 @@ use super::{
     registration::merge_registration,
     secret_cache::SecretCache,
     status::{Problem, is_managed},
-    validate::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
 };
 use crate::{
-    api::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec},
     controllers::{
+        cluster::validation::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
         failover::records::{membership::membership, rebuild::rebuilds},
         instances::{members, standby},
-        proxy,
         quarantine::export_job::exported_servers,
-        shards::{Shards, Term},
+        shared::shards::{Shards, Term},
     },
     core::{
         diagnose::discovery::SERVERS_MAX,
@@ -65,7 +62,10 @@ use crate::{
         recovery_switch::{Recoveries, RecoverySwitchReceiver},
         secrets::SecretError,
     },
+    v1alpha1::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec, mysql_cluster::proxy::PROXY_READY},
 };
+
+pub use crate::compat::controllers::Inputs;
 
 /// Time between two reads of the Secrets.
 const SECRETS_EVERY: Duration = Duration::from_secs(10);
@@ -76,7 +76,7 @@ const SECRETS_RETRY: Duration = Duration::from_secs(2);
 
 /// Channels and shared state of one reconciler.
 #[derive(Debug)]
-pub struct Inputs {
+pub(crate) struct Channels {
     /// Latest version of the `MysqlCluster`.
     pub object: watch::Receiver<Arc<MysqlCluster>>,
     /// Zone and region of each node.
@@ -132,7 +132,7 @@ pub struct Reconciler {
     client: Client,
     secrets_api: Api<Secret>,
     key: ClusterKey,
-    inputs: Inputs,
+    inputs: Channels,
     secrets: Option<Result<Secrets, SecretError>>,
     secrets_due: Instant,
     /// The next read may be shared with another cluster that started it after this time.
@@ -161,7 +161,7 @@ impl std::fmt::Debug for Reconciler {
 impl Reconciler {
     /// Creates the reconciler for the cluster `key`.
     #[must_use]
-    pub fn new(client: &Client, key: ClusterKey, inputs: Inputs) -> Self {
+    pub(crate) fn with_channels(client: &Client, key: ClusterKey, inputs: Channels) -> Self {
         Self {
             client: client.clone(),
             secrets_api: Api::namespaced(client.clone(), &key.namespace),
@@ -196,7 +196,7 @@ impl Reconciler {
             watch_pods(&mut self.pods, cluster.spec.pod_selector.as_ref(), &api);
             watch_pods(&mut self.instance_pods, members::selector(&cluster).as_ref(), &api);
             let known = self.secrets.as_ref().and_then(|read| read.as_ref().ok());
-            if Instant::now() >= self.secrets_due || known.is_some_and(|known| !known.are_of(&cluster.spec)) {
+            if Instant::now() >= self.secrets_due || known.is_some_and(|known| !known.belong_to(&cluster.spec)) {
                 Box::pin(self.read_secrets(&cluster.spec)).await;
             }
             if self.send_if_changed(&cluster).await.is_err() {
@@ -241,7 +241,7 @@ impl Reconciler {
             _ => None,
         };
         self.secrets = Some(match (read, known) {
-            (Err(SecretError::Call(error)), Some(known)) if known.are_of(spec) => {
+            (Err(SecretError::Call(error)), Some(known)) if known.belong_to(spec) => {
                 tracing::warn!(cluster = %self.key, %error, "failed to reread the Secrets; using the previous values");
                 // Keep the normal interval: fast retries from all clusters would add load to an API server that is
                 // already slow.
@@ -383,7 +383,7 @@ impl Reconciler {
             registered,
             recoveries: self.inputs.acts.borrow().clone().unwrap_or_default(),
             has_proxy_status: status
-                .is_some_and(|status| status.conditions.iter().any(|condition| condition.type_ == proxy::CONDITION)),
+                .is_some_and(|status| status.conditions.iter().any(|condition| condition.type_ == PROXY_READY)),
             standby: status.filter(|status| status.standby.is_some()).map(standby::stored::mode),
             problem: outcome.as_ref().err().map(ToString::to_string),
             instances: (
@@ -396,7 +396,7 @@ impl Reconciler {
 }
 
 /// Checks whether the status lists `server` and names another server as the primary. Such a server is not claimed by
-/// address, because a multi-source replica can be in two clusters. [`super::ownership`] decides by server identity
+/// address, because a multi-source replica can be in two clusters. [`crate::controllers::shared::ownership`] decides by server identity
 /// whether it is one.
 fn is_known_replica(cluster: &MysqlCluster, server: &ServerAddr) -> bool {
     let Some(status) = &cluster.status else { return false };

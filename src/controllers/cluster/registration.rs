@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
-use super::validate::{Desired, promotion_rule};
-use crate::{api::MysqlRegistrationSpec, core::model::id::ServerAddr, k8s::recovery_switch::Recoveries};
+use crate::{
+    controllers::cluster::validation::{Desired, promotion_rule},
+    core::model::id::ServerAddr,
+    k8s::recovery_switch::Recoveries,
+    v1alpha1::MysqlRegistrationSpec,
+};
 
 /// Merges a cluster's registration and the global recovery switch into its desired state.
 ///

@@ -11,7 +11,7 @@ use kube::Api;
 use tokio::time::{Instant, timeout};
 
 use super::dereference::Secrets;
-use crate::{api::MysqlClusterSpec, k8s::secrets::SecretError};
+use crate::{k8s::secrets::SecretError, v1alpha1::MysqlClusterSpec};
 
 /// Longest wait for the read of another cluster. Failed reads are not shared, so slow ones would add up.
 const SHARED_WAIT: Duration = Duration::from_millis(500);
@@ -45,12 +45,12 @@ impl SecretCache {
         );
         let entry = self.entry(names);
         let Ok(mut latest) = timeout(SHARED_WAIT, entry.lock()).await else {
-            return (Instant::now(), Secrets::read(api, spec).await);
+            return (Instant::now(), Secrets::load(api, spec).await);
         };
         if let Some((at, secrets)) = latest.as_ref().filter(|(at, _)| *at > not_before) {
             return (*at, Ok(secrets.clone()));
         }
-        let (at, read) = (Instant::now(), Secrets::read(api, spec).await);
+        let (at, read) = (Instant::now(), Secrets::load(api, spec).await);
         *latest = read.as_ref().ok().map(|secrets| (at, secrets.clone()));
         (at, read)
     }

@@ -12,15 +12,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
-    api::{
-        MysqlCluster, MysqlClusterSpec, MysqlClusterStatus,
-        common::Truth,
-        mysql_cluster::{AnalysisStatus, FailoverSummary, ServerStatus, status::EffectiveSettings},
-    },
     controllers::{
         instances::members::{CREATING, STOPPED},
         model::is_finished,
-        proxy,
     },
     core::{
         failover::recovery::{Phase, Verdict},
@@ -32,6 +26,11 @@ use crate::{
     },
     k8s::conditions::{self, DesiredCondition},
     telemetry::metrics::phase_name,
+    v1alpha1::{
+        MysqlCluster, MysqlClusterSpec, MysqlClusterStatus,
+        common::Truth,
+        mysql_cluster::{AnalysisStatus, FailoverSummary, ServerStatus, proxy::PROXY_READY, status::EffectiveSettings},
+    },
 };
 
 pub use crate::controllers::model::{
@@ -150,9 +149,9 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
     }
     let mut wanted = wanted(input);
     // The task that maintains this condition runs only with the engine.
-    if input.view.is_none() && previous.conditions.iter().any(|condition| condition.type_ == proxy::CONDITION) {
+    if input.view.is_none() && previous.conditions.iter().any(|condition| condition.type_ == PROXY_READY) {
         let message = "the operator does not manage the proxies while the cluster is stopped or rejected";
-        wanted.push(DesiredCondition::new(proxy::CONDITION, Truth::Unknown, "NotManaged", message));
+        wanted.push(DesiredCondition::new(PROXY_READY, Truth::Unknown, "NotManaged", message));
     }
     status.conditions = conditions::render(&previous.conditions, &wanted, input.generation, now);
     if warning(input).is_none() {

@@ -11,7 +11,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use jiff::Timestamp;
 use kube::{Api, Client};
 use tokio::{
-    sync::{Semaphore, watch},
+    sync::watch,
     time::{Instant, sleep, sleep_until},
 };
 
@@ -20,15 +20,16 @@ use super::{
     status::{StatusInput, effective, render, without_instances},
 };
 use crate::{
-    api::{
-        MysqlClusterStatus,
-        mysql_cluster::{DurabilityMode, status::EffectiveSettings},
-    },
+    controllers::shared::WritePermits,
     core::model::id::ClusterKey,
     k8s::{
         deadline::{CALL, CallError, call},
         status::update_from,
         stored_cluster::{StoredCluster, clusters, parse_spec},
+    },
+    v1alpha1::{
+        MysqlClusterStatus,
+        mysql_cluster::{DurabilityMode, status::EffectiveSettings},
     },
 };
 
@@ -51,18 +52,6 @@ const UNREACHABLE_HOLD: Duration = Duration::from_secs(1);
 const RECOVERY_URGENT_PACE: Duration = Duration::from_secs(1);
 /// Minimum time between two ordinary status writes while a recovery is running, when server states change often.
 const RECOVERY_PACE: Duration = Duration::from_secs(3);
-/// Concurrent status writes of all clusters. Each holds a whole object, which can have 1.5 MiB, in memory.
-const WRITES_MAX: usize = 8;
-
-/// The permits for status writes, which the writers of all clusters share.
-#[derive(Debug, Clone)]
-pub(crate) struct WritePermits(Arc<Semaphore>);
-
-impl Default for WritePermits {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(WRITES_MAX)))
-    }
-}
 
 /// The part of the stored `MysqlCluster` that decides whether a status write is needed.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 use super::{inputs, ports::ClusterPorts};
 use crate::{
     controllers::{
-        cluster::{registry::ClusterHandle, validate},
+        cluster::validation,
         failover::{
             evictions,
             jobs::FailoverJobs,
@@ -31,7 +31,7 @@ use crate::{
             self, Routes,
             services::{Front, Routing},
         },
-        shared::{JobSettings, Shared},
+        shared::{JobSettings, Shared, registry::ClusterHandle},
         tasks::{Task, next_round, send_if_changed, spawn},
     },
     core::{
@@ -127,7 +127,7 @@ struct Engine {
     routes: Routes,
     pods: KnownPods,
     /// Validated spec that the engine and its helper tasks currently use.
-    spec: watch::Sender<Arc<validate::Desired>>,
+    spec: watch::Sender<Arc<validation::Desired>>,
     view: watch::Receiver<Option<ClusterView>>,
     queries: mpsc::Sender<StateRequest>,
     published: watch::Receiver<Option<Arc<ClusterState>>>,
@@ -137,7 +137,7 @@ struct Engine {
 }
 
 impl Engine {
-    fn start(shared: &Shared, key: &ClusterKey, spec: &Arc<validate::Desired>, resources: &ClusterResources) -> Self {
+    fn start(shared: &Shared, key: &ClusterKey, spec: &Arc<validation::Desired>, resources: &ClusterResources) -> Self {
         let (desired, desired_receiver) = watch::channel(inputs::desired(spec));
         let (options, options_receiver) = watch::channel(Arc::new(session_options(&spec.connect)));
         let (history, history_receiver) = watch::channel(inputs::history(&resources.objects, key));
@@ -234,7 +234,7 @@ impl Engine {
         &mut self,
         shared: &Shared,
         key: &ClusterKey,
-        spec: &Arc<validate::Desired>,
+        spec: &Arc<validation::Desired>,
         resources: &ClusterResources,
     ) {
         // Recompute the recovery history even if no object changed, because it also depends on the age of the
@@ -284,7 +284,7 @@ fn hook_runner(routing::RouteContext { shared, key, desired, view }: routing::Ro
 fn ports(
     shared: &Shared,
     key: &ClusterKey,
-    spec: &validate::Desired,
+    spec: &validation::Desired,
     servers: Arc<MysqlServers>,
     (routing, proxies): (watch::Receiver<Option<Arc<Routing>>>, Proxies),
     hooks: Hooks,
@@ -319,7 +319,7 @@ fn jobs(shared: &Shared, key: &ClusterKey, uid: &str) -> Option<FailoverJobs> {
 }
 
 /// Returns the manager of the primary Service, or `None` if the spec requests no such Service.
-pub(crate) fn routing(client: &Client, spec: &validate::Desired) -> Option<Arc<Routing>> {
+pub(crate) fn routing(client: &Client, spec: &validation::Desired) -> Option<Arc<Routing>> {
     let routing = Routing::new(client, spec.key.clone(), &spec.uid, spec.routing.clone()?);
     routing.set_leaving(spec.leaving.keys().cloned());
     if spec.routes.proxy.is_some() {

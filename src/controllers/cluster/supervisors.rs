@@ -3,11 +3,12 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use baton_client::records::history::ended;
 use futures::future::join;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::{remote, supervisor};
+use super::supervisor;
 use crate::{
     controllers::{
         cluster::{
@@ -15,10 +16,9 @@ use crate::{
             leadership,
             mysql_cluster::Controller,
         },
-        failover::{orphans::Orphans, records::history::ended},
+        failover::orphans::Orphans,
         model::resources::{ClusterResources, Objects},
-        shards,
-        shared::Shared,
+        shared::{Shared, remote, shards},
         tasks::{Task, spawn},
     },
     core::{failover::recovery::Phase, model::id::ClusterKey},

@@ -19,7 +19,7 @@ use kube::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::Triggers;
-use crate::{api::MysqlCluster, core::model::id::ClusterKey};
+use crate::{core::model::id::ClusterKey, v1alpha1::MysqlCluster};
 
 /// A cluster in the queue. It has only a namespace and a name, because each controller has its own source of objects.
 pub(in crate::controllers) type Queued = PartialObjectMeta<MysqlCluster>;

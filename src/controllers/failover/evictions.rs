@@ -83,7 +83,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::cluster::{status::tests::view, validate::tests::desired},
+        controllers::cluster::{status::tests::view, validation::tests::desired},
         core::report::status::ConditionValue,
     };
 

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use baton_client::records::translate::read_phase;
 use futures::{StreamExt, stream};
 use jiff::{SignedDuration, Timestamp};
 use kube::{
@@ -19,10 +20,10 @@ use kube::{
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    api::{MysqlCluster, MysqlFailover},
-    controllers::failover::records::{finalizer, translate::read_phase},
+    controllers::failover::records::finalizer,
     core::{failover::recovery::blocked_reason, model::id::ClusterKey},
     k8s::deadline::CALL,
+    v1alpha1::{MysqlCluster, MysqlFailover},
 };
 
 /// Time between two checks of the recovery finalizers.

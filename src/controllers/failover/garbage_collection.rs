@@ -1,21 +1,18 @@
 //! Housekeeping for MysqlFailover, MysqlSwitchover and MysqlOperation objects. Marks acknowledged recoveries in their
 //! status, and deletes finished objects beyond the configured retention.
 
+use baton_client::records::history::surplus;
 use jiff::Timestamp;
 use kube::{Api, Client};
 
 use crate::{
-    api::MysqlFailover,
     controllers::{
-        failover::{
-            operations,
-            records::history::{acknowledge, surplus},
-            retention, switchovers,
-        },
+        failover::{operations, retention, switchovers},
         model::resources::{ClusterResources, Objects},
     },
     core::model::{id::ClusterKey, policy::Failover},
-    k8s::deadline::CallError,
+    k8s::{deadline::CallError, status::write_once},
+    v1alpha1::MysqlFailover,
 };
 
 /// Marks one cluster's acknowledged recoveries and deletes its old finished objects, whenever those objects change.
@@ -69,6 +66,23 @@ impl GarbageCollector {
     }
 }
 
+/// Sets `status.acknowledged` if a user has acknowledged the recovery by annotation. Returns whether it wrote.
+///
+/// # Errors
+/// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version of the record.
+pub async fn acknowledge(api: &Api<MysqlFailover>, record: &MysqlFailover) -> Result<bool, CallError> {
+    let Some(mut status) = record.status.clone().filter(|status| !status.acknowledged) else { return Ok(false) };
+    if record.acknowledger().is_none() {
+        return Ok(false);
+    }
+    status.acknowledged = true;
+    match write_once(api, record, status).await {
+        Ok(()) => Ok(true),
+        Err(error) if error.is_conflict() || error.is_not_found() => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -77,8 +91,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        api::MysqlSwitchover,
         testing::{api_server::ApiServer, snapshot::policy},
+        v1alpha1::MysqlSwitchover,
     };
 
     #[tokio::test]

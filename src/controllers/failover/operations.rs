@@ -1,19 +1,13 @@
 //! Converts `MysqlOperation` objects to requests for the engine, and writes their status.
 
+use baton_client::records::translate::step_of;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
 
-use super::records::{translate::step_of, update_error};
+use super::records::update_error;
 use crate::{
-    api::{
-        MysqlOperation, MysqlOperationSpec, MysqlOperationStatus,
-        mysql_operation::{KeptStatus, OperationAction, OperationPhase},
-    },
-    core::{
-        maintain::operation::{Kept, Operation, Phase, Report, Task},
-        model::id::ServerAddr,
-    },
+    core::maintain::operation::{Kept, Operation, Phase, Report},
     engine::ports::JournalError,
     k8s::{
         conditions,
@@ -21,7 +15,13 @@ use crate::{
         restored,
         status::{UpdateError, update},
     },
+    v1alpha1::{
+        MysqlOperation, MysqlOperationStatus,
+        mysql_operation::{KeptStatus, OperationPhase},
+    },
 };
+
+pub use baton_client::render::operation::wanted;
 
 /// Longest message in a `MysqlOperation` status, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
@@ -65,41 +65,6 @@ fn operation(object: &MysqlOperation) -> Operation {
         asked_ms: asked_ms.unwrap_or_default(),
         kept: kept.and_then(|kept| Some(Kept { uuid: kept.server_uuid.clone(), gtids: kept.gtids.parse().ok()? })),
     }
-}
-
-/// Parses a `MysqlOperation` spec into a server address and the action to perform on that server.
-///
-/// # Errors
-/// A message that names the field with an invalid address.
-pub fn wanted(spec: &MysqlOperationSpec) -> Result<(ServerAddr, Task), String> {
-    let read = |name: &str, text: &str| text.parse::<ServerAddr>().map_err(|error| format!("spec.{name}: {error}"));
-    let source = spec.source.as_deref().map(|text| read("source", text)).transpose()?;
-    let task = match spec.action {
-        OperationAction::Relocate => Task::Relocate(source),
-        OperationAction::RelocateReplicas => Task::RelocateReplicas(source),
-        OperationAction::Regroup => Task::Regroup,
-        OperationAction::MakeCoPrimary => Task::MakeCoPrimary,
-        OperationAction::Detach => Task::Detach,
-        OperationAction::StartReplica => Task::StartReplica,
-        OperationAction::StopReplica => Task::StopReplica,
-        OperationAction::RestartReplica => Task::RestartReplica,
-        OperationAction::SetReadOnly => Task::SetReadOnly,
-        OperationAction::SetWritable => Task::SetWritable,
-        OperationAction::EnableSemiSyncSource => Task::AwaitAcknowledgements(true),
-        OperationAction::DisableSemiSyncSource => Task::AwaitAcknowledgements(false),
-        OperationAction::EnableSemiSyncReplica => Task::Acknowledge(true),
-        OperationAction::DisableSemiSyncReplica => Task::Acknowledge(false),
-        OperationAction::SkipTransaction => Task::SkipTransaction,
-        OperationAction::InjectEmpty => Task::InjectEmpty,
-        OperationAction::ResetErrant => Task::ResetErrant,
-        OperationAction::PurgeBinaryLogs => Task::PurgeBinaryLogs(spec.binary_log.clone().unwrap_or_default()),
-        OperationAction::FlushBinaryLogs => Task::FlushBinaryLogs(spec.binary_log.clone()),
-        OperationAction::DelayReplication => {
-            let seconds = spec.delay.unwrap_or_default().as_ms().div_ceil(1000);
-            Task::DelayReplication(u32::try_from(seconds).unwrap_or(u32::MAX))
-        }
-    };
-    Ok((read("server", &spec.server)?, task))
 }
 
 fn render_status(object: &MysqlOperation, report: &Report) -> MysqlOperationStatus {

@@ -22,12 +22,10 @@ use tokio::{
 
 use super::history::history_at;
 use crate::{
-    api::MysqlCluster,
     controllers::{
         failover::{operations::Operations, records::Records, switchovers::Switchovers},
         model::resources::Objects,
-        shards,
-        shared::Shared,
+        shared::{Shared, shards},
         tasks::{Task, spawn},
     },
     core::{
@@ -40,6 +38,7 @@ use crate::{
     },
     engine::{facts::History, ports::JournalError},
     k8s::deadline::call,
+    v1alpha1::MysqlCluster,
 };
 
 /// Grace period before a request for a missing cluster is refused. A cluster and its requests may be applied together

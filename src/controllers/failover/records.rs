@@ -13,25 +13,25 @@ mod create;
 pub mod executor;
 pub(crate) mod finalizer;
 mod first_start;
-pub mod history;
 pub mod hooks;
 pub mod membership;
 pub(crate) mod pods;
 pub mod rebuild;
 mod requests;
-pub mod translate;
+
+pub use crate::compat::controllers::history;
+pub use baton_client::records::translate;
 
 use std::time::Duration;
 
+use baton_client::records::translate::{read_phase, status_of};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
 use tokio::sync::Mutex;
-use translate::{read_phase, status_of};
 
 use crate::{
-    api::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
-    controllers::instances::standby,
+    controllers::model,
     core::{
         failover::recovery::{FailedRole, Phase, Recovery},
         model::id::ClusterKey,
@@ -45,6 +45,7 @@ use crate::{
         stored_cluster::{self, StoredCluster},
     },
     telemetry::metrics::phase_name,
+    v1alpha1::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
 };
 
 /// Deadline for each API call about a `MysqlFailover` record. It is short, because these calls are on the failover
@@ -415,7 +416,7 @@ fn epoch_swap(
             Err(JournalError::Lost(format!("epoch {current} was already started by {holder}")))
         }
         // The engine may not have seen the demotion yet. Both are written by compare-and-swap, so one of them is first.
-        std::cmp::Ordering::Less if status.standby.as_ref().is_some_and(standby::stored::is_read_only) => {
+        std::cmp::Ordering::Less if status.standby.as_ref().is_some_and(model::is_read_only) => {
             Err(JournalError::Lost("the cluster is a standby".to_owned()))
         }
         std::cmp::Ordering::Less if first_start::applies(cluster, recovery) => {

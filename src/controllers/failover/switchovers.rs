@@ -8,6 +8,7 @@ mod tests;
 
 use std::{collections::BTreeMap, time::Duration};
 
+use baton_client::records::translate::recovery_of;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
@@ -15,15 +16,9 @@ use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
 use super::records::{
     BUDGET,
     hooks::{HookRunState, status_of},
-    translate::recovery_of,
     update_error,
 };
 use crate::{
-    api::{
-        FIELD_MANAGER, LABEL_ON_DELETION, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec, MysqlSwitchoverStatus,
-        mysql_cluster::hooks::HookEvent,
-        mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
-    },
     core::{
         failover::{
             recovery::{Outcome, Recovery, StepRecord, Switchover},
@@ -42,6 +37,11 @@ use crate::{
         deadline::{CALL, CallError, call, within},
         restored,
         status::{update, write_once},
+    },
+    v1alpha1::{
+        FIELD_MANAGER, LABEL_ON_DELETION, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec, MysqlSwitchoverStatus,
+        mysql_cluster::hooks::HookEvent,
+        mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
     },
 };
 

@@ -17,7 +17,6 @@ use serde_json::{
 };
 
 use crate::{
-    api::{GROUP, LABEL_FLEET, MysqlCluster, VERSION},
     core::{
         fleet::{Listed, Seed},
         model::id::ClusterKey,
@@ -26,6 +25,7 @@ use crate::{
         cache,
         deadline::{CallError, LIST, call, within},
     },
+    v1alpha1::{GROUP, LABEL_FLEET, MysqlCluster, VERSION},
 };
 
 /// Field manager for the fields that a fleet sets. Fields that users add to a cluster keep their own manager.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::source;
 use crate::{
-    api::LABEL_FLEET,
     controllers::{
         fleet::{
             members::{Member, Members, inventory_field_in, yaml_boolean_problem},
@@ -19,6 +18,7 @@ use crate::{
         report::reason::Reason,
     },
     engine::ports::Clock,
+    v1alpha1::LABEL_FLEET,
 };
 
 /// Controller of one fleet.

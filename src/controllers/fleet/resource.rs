@@ -23,11 +23,6 @@ use serde_json::{Map, Value};
 use tokio::time::sleep;
 
 use crate::{
-    api::{
-        MysqlFleet, MysqlFleetStatus,
-        common::Truth,
-        mysql_fleet::{HttpSource, Seed, SqlSource},
-    },
     controllers::optional_kinds,
     core::{
         fleet::{PROBLEMS_MAX, Prune, Row},
@@ -43,6 +38,11 @@ use crate::{
         deadline::{CALL, CallError, LIST, call, within},
         secrets::{SecretError, fetch},
         status::update,
+    },
+    v1alpha1::{
+        MysqlFleet, MysqlFleetStatus,
+        common::Truth,
+        mysql_fleet::{HttpSource, Seed, SqlSource},
     },
 };
 
@@ -209,7 +209,7 @@ impl Fleet {
     pub fn prune(&self) -> Prune {
         let prune = &self.object.spec.prune;
         Prune {
-            after_ms: prune.after.map(crate::api::common::Duration::as_ms),
+            after_ms: prune.after.map(crate::v1alpha1::common::Duration::as_ms),
             keep_when_down: prune.keep_when_down,
             max_share: prune.max_share,
         }
@@ -233,7 +233,7 @@ impl Fleet {
 fn row(seed: &Seed) -> Row {
     let pairs = [("name", seed.name.clone()), ("host", seed.host.clone())];
     // Omit the default port. The API server fills it in, and it must not contradict a port given in `host`.
-    let port = (seed.port != crate::api::mysql_cluster::MYSQL_PORT).then(|| ("port", seed.port.to_string()));
+    let port = (seed.port != crate::v1alpha1::mysql_cluster::MYSQL_PORT).then(|| ("port", seed.port.to_string()));
     let domain = seed.domain.clone().map(|domain| ("domain", domain));
     pairs.into_iter().chain(port).chain(domain).map(|(column, value)| (column.to_owned(), value)).collect()
 }
@@ -247,7 +247,7 @@ async fn database(secrets: &Api<Secret>, sql: &SqlSource) -> Result<Source, Secr
         port: match port {
             Some(Ok(port)) => port,
             Some(Err(_)) => return Err(SecretError::NotText { name: sql.secret_name.clone(), key: "port" }),
-            None => crate::api::mysql_cluster::MYSQL_PORT,
+            None => crate::v1alpha1::mysql_cluster::MYSQL_PORT,
         },
         user: secret.text("username")?.expose_secret().to_owned(),
         password: secret.text("password")?,

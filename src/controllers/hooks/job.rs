@@ -8,10 +8,6 @@ use k8s_openapi::api::core::v1::{
 use kube::{Api, Client};
 
 use crate::{
-    api::mysql_cluster::{
-        Hook,
-        hooks::{FailurePolicy, HookEvent, HttpHook, JobHook, Rfc2136, SqlHook},
-    },
     core::{
         failover::{
             hook::{Event, HookSpec, Run, variables},
@@ -29,7 +25,13 @@ use crate::{
             },
         },
     },
+    v1alpha1::mysql_cluster::{
+        Hook,
+        hooks::{FailurePolicy, HttpHook, JobHook, Rfc2136, SqlHook},
+    },
 };
+
+pub use baton_client::records::translate::{event_of, read_event};
 
 /// Time for which a finished hook Job is kept for inspection, in seconds.
 const KEEP_S: i32 = 86_400;
@@ -37,30 +39,6 @@ const KEEP_S: i32 = 86_400;
 const POD_BACKOFF_S: i64 = 60;
 /// Mount path of the Secret of an `http` hook.
 const SECRET: &str = "/secret";
-
-/// Each hook event in its API form and its core form.
-const EVENTS: [(HookEvent, Event); 8] = [
-    (HookEvent::OnFailureDetection, Event::OnFailureDetection),
-    (HookEvent::PreSwitchover, Event::PreSwitchover),
-    (HookEvent::PreFailover, Event::PreFailover),
-    (HookEvent::PostPrimaryFailover, Event::PostPrimaryFailover),
-    (HookEvent::PostIntermediateFailover, Event::PostIntermediateFailover),
-    (HookEvent::PostFailover, Event::PostFailover),
-    (HookEvent::PostUnsuccessfulFailover, Event::PostUnsuccessfulFailover),
-    (HookEvent::PostSwitchover, Event::PostSwitchover),
-];
-
-/// Converts a hook event from its API form to its core form.
-#[must_use]
-pub fn read_event(on: HookEvent) -> Event {
-    EVENTS.iter().find(|(word, _)| *word == on).map_or(Event::OnFailureDetection, |(_, event)| *event)
-}
-
-/// Converts a hook event from its core form to its API form.
-#[must_use]
-pub fn event_of(on: Event) -> HookEvent {
-    EVENTS.iter().find(|(_, event)| *event == on).map_or(HookEvent::OnFailureDetection, |(word, _)| *word)
-}
 
 /// Converts `spec.hooks` to the core's hook settings.
 #[must_use]

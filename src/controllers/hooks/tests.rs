@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::{
     controllers::{
-        cluster::{status::tests as status, validate::tests::desired},
+        cluster::{status::tests as status, validation::tests::desired},
         shared::JobSettings,
     },
     core::{

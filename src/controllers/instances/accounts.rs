@@ -15,17 +15,17 @@ use kube::Api;
 use serde_json::json;
 
 use super::{
-    digest,
     secrets::{self, Content, random_hex},
     spec::Cluster,
     steps::Failure,
 };
 use crate::{
-    api::mysql_cluster::instances::names,
+    controllers::model::digest,
     core::instances::{
         cause::Problem,
         protocol::{Account, AccountRole, Accounts, Password, Report},
     },
+    v1alpha1::mysql_cluster::instances::names,
 };
 
 /// Key prefix, user name prefix and role of the accounts in the operator's Secret.

@@ -6,11 +6,11 @@ use kube::{Api, Client, ResourceExt};
 
 use super::nodes::LABEL_ARCHITECTURE;
 use crate::{
-    api::{LABEL_CLUSTER, mysql_cluster::instances::names::LABEL_INSTANCE},
     k8s::{
         cache::list_selected,
         deadline::{CallError, call},
     },
+    v1alpha1::{LABEL_CLUSTER, mysql_cluster::instances::names::LABEL_INSTANCE},
 };
 
 /// Adds the architecture to a pod's node selector, unless that already has one.

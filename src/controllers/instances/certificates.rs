@@ -26,19 +26,19 @@ use serde_json::json;
 use x509_cert::der::Decode;
 
 use super::{
-    digest,
     manager::Managers,
     secrets::{self, Content},
     spec::Cluster,
     steps::Failure,
 };
 use crate::{
-    api::mysql_cluster::instances::names,
+    controllers::model::digest,
     core::instances::{
         cause::{Cause, Problem},
         protocol::TLS_NAME,
     },
     k8s::deadline::call,
+    v1alpha1::mysql_cluster::instances::names,
 };
 
 const CA: &str = "ca.crt";

@@ -11,9 +11,9 @@ use kube::ResourceExt;
 
 use super::{objects, observe::MESSAGE_MAX};
 use crate::{
-    api::quantity::Quantity,
     core::instances::state::{Claim, Data},
     k8s::conditions::cut,
+    v1alpha1::quantity::Quantity,
 };
 
 /// Time in which a kubelet expands a mounted file system, if the driver can do that.

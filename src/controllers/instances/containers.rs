@@ -13,8 +13,8 @@ use k8s_openapi::{
 
 use super::InstanceSettings;
 use crate::{
-    api::{mysql_cluster::instances::Resources, quantity::Quantity},
     k8s::jobs::pod::{mount, restricted_container_context, restricted_pod_context},
+    v1alpha1::{mysql_cluster::instances::Resources, quantity::Quantity},
 };
 
 /// User and group of `mysql` in the official image.

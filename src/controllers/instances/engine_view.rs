@@ -6,7 +6,6 @@ use std::{
 };
 
 use crate::{
-    api::mysql_cluster::{AcknowledgedStatus, QuarantineStatus, RebuildState},
     core::{
         failover::candidate,
         instances::state::{Engine, Errant, Primary, Server},
@@ -20,6 +19,7 @@ use crate::{
         },
     },
     engine::cluster_state::ClusterState,
+    v1alpha1::mysql_cluster::{AcknowledgedStatus, QuarantineStatus, RebuildState},
 };
 
 /// Lag up to which a replica counts as caught up, in seconds.

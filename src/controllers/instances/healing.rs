@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use baton_client::records::translate::recovery_of;
 use jiff::Timestamp;
 use kube::{
     ResourceExt,
@@ -14,10 +15,9 @@ use tokio::time::Instant;
 
 use super::steps::Executor;
 use crate::{
-    api::{MysqlFailover, mysql_cluster::instances::names::ANNOTATION_HEALED_AT},
-    controllers::failover::records::translate::recovery_of,
     core::instances::state::Instance,
     k8s::deadline::{CallError, call},
+    v1alpha1::{MysqlFailover, mysql_cluster::instances::names::ANNOTATION_HEALED_AT},
 };
 
 /// Time for which every instance must have worked before the cooldown ends.

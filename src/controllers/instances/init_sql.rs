@@ -7,12 +7,12 @@ use kube::{Api, Client};
 
 use super::{spec::Cluster, steps::Failure};
 use crate::{
-    api::additions::InitSql,
     core::instances::{
         cause::{Cause, Problem},
         protocol::{Password, Script},
     },
     k8s::deadline::call,
+    v1alpha1::mysql_cluster::instances::InitSql,
 };
 
 /// Maximum size of all scripts in Base64, which is 4 MiB as they are stored.
@@ -21,7 +21,7 @@ const TOTAL_MAX: usize = (4 << 20) / 3 * 4;
 /// Returns the scripts in the order in which they run.
 pub(super) async fn read(client: &Client, cluster: &Cluster) -> Result<Vec<Script>, Failure> {
     let mut scripts = Vec::new();
-    for source in &cluster.additions.init_sql {
+    for source in &cluster.spec.init_sql {
         let (name, mut files) = files(client, &cluster.key.namespace, source).await?;
         files.retain(|key, _| source.key.as_ref().is_none_or(|wanted| key == wanted));
         if files.is_empty() {

@@ -8,13 +8,13 @@ use reqwest::{Certificate, Identity, Method, header::CONTENT_TYPE};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
-    api::mysql_cluster::instances::names,
     core::{
         instances::protocol::{self, Report},
         model::id::{ClusterKey, ServerAddr},
     },
     http_client,
     k8s::secrets::fetch,
+    v1alpha1::mysql_cluster::instances::names,
 };
 
 /// Timeout of a request for a report.

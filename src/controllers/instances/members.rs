@@ -12,13 +12,6 @@ use k8s_openapi::{
 use kube::ResourceExt;
 
 use crate::{
-    api::{
-        LABEL_CLUSTER, MysqlCluster,
-        mysql_cluster::instances::{
-            names::LABEL_INSTANCE,
-            status::{InstanceStatus, Membership},
-        },
-    },
     controllers::model::{
         Problem,
         pods::{Places, PodServer, servers_of},
@@ -26,6 +19,13 @@ use crate::{
     core::model::{
         id::ServerAddr,
         policy::{InstanceRole, PromotionRule, RuleMatch},
+    },
+    v1alpha1::{
+        LABEL_CLUSTER, MysqlCluster,
+        mysql_cluster::instances::{
+            names::LABEL_INSTANCE,
+            status::{InstanceStatus, Membership},
+        },
     },
 };
 

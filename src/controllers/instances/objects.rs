@@ -19,12 +19,12 @@ use k8s_openapi::{
 
 use super::spec::Cluster;
 use crate::{
-    api::{
+    k8s::apply::owned_by,
+    v1alpha1::{
         LABEL_CLUSTER,
         mysql_cluster::instances::{WhenDeleted, names, status::Membership},
         quantity::Quantity,
     },
-    k8s::apply::owned_by,
 };
 
 /// Annotation on a claim: the MySQL version of its data, or [`NO_DATA`].
@@ -144,7 +144,7 @@ mod tests {
     use serde_json::json;
 
     use super::{super::spec::tests::cluster, *};
-    use crate::api::mysql_cluster::instances::status::InstanceStatus;
+    use crate::v1alpha1::mysql_cluster::instances::status::InstanceStatus;
 
     #[test]
     fn no_eviction_is_allowed_if_commits_need_every_instance_and_baton_can_replace_one() {

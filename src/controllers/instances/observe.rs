@@ -12,7 +12,6 @@ use super::{
     spec::Cluster,
 };
 use crate::{
-    api::{LABEL_CLUSTER, LABEL_ROLE, mysql_cluster::instances::names},
     core::{
         instances::{
             cause::{Cause, Problem},
@@ -27,6 +26,7 @@ use crate::{
         deadline::{CallError, call},
         restored::LABEL_RESTORE,
     },
+    v1alpha1::{LABEL_CLUSTER, LABEL_ROLE, mysql_cluster::instances::names},
 };
 
 /// Maximum length of a message that is copied from Kubernetes, in bytes.

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::{nodes, observe::Observed, spec::Cluster};
 use crate::{
-    api::{common::Truth, mysql_cluster::instances::names},
     core::instances::{
         exposure::{Domain, predict},
         nodes::{Nodes, Placement},
@@ -19,6 +18,7 @@ use crate::{
         state::Instance,
     },
     k8s::conditions::DesiredCondition,
+    v1alpha1::{common::Truth, mysql_cluster::instances::names},
 };
 
 /// Time for which a better node must have been available before Baton moves an instance, so that the move does not

@@ -15,18 +15,18 @@ use serde_json::json;
 
 use super::{InstanceSettings, containers, members, objects, restore, spec::Cluster, template};
 use crate::{
-    api::{
+    core::instances::{
+        cause::{Cause, Problem},
+        protocol,
+    },
+    k8s::jobs::pod::{mount, secret_volume, text},
+    v1alpha1::{
         LABEL_CLUSTER, LABEL_ON_DELETION,
         mysql_cluster::instances::{
             names,
             status::{Membership, RevisionStatus},
         },
     },
-    core::instances::{
-        cause::{Cause, Problem},
-        protocol,
-    },
-    k8s::jobs::pod::{mount, secret_volume, text},
 };
 
 /// Annotation on a pod: the `podHash` of the revision that it was created from.

@@ -10,7 +10,7 @@ use super::{
     pod::{ANNOTATION_POD_HASH, PodBuilder},
     spec::{differences, tests::cluster},
 };
-use crate::api::{crds, mysql_cluster::instances::status::RevisionStatus};
+use crate::v1alpha1::{crds, mysql_cluster::instances::status::RevisionStatus};
 
 /// Each field of `spec.instances`, a value other than the default, and whether that value needs new pods.
 fn fields() -> Vec<(&'static str, Value, bool)> {

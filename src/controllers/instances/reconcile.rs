@@ -30,10 +30,6 @@ use super::{
     upkeep, warnings,
 };
 use crate::{
-    api::{
-        MysqlCluster, MysqlClusterStatus,
-        mysql_cluster::instances::{names, status::RevisionStatus},
-    },
     controllers::shared::Shared,
     core::{
         instances::{
@@ -46,7 +42,7 @@ use crate::{
         model::id::ClusterKey,
     },
     k8s::{
-        cache::get_with_spec,
+        cache::get,
         deadline::{CallError, call},
         stored_cluster,
     },
@@ -57,6 +53,10 @@ use crate::{
             InstanceSample, InstancesBlocked, InstancesForgotten, InstancesObserved, NodeLossPredicted, SpecWarning,
         },
         standby::StandbyObserved,
+    },
+    v1alpha1::{
+        MysqlCluster, MysqlClusterStatus,
+        mysql_cluster::instances::{names, status::RevisionStatus},
     },
 };
 
@@ -165,14 +165,14 @@ impl InstanceController {
 
     async fn try_reconcile(&mut self) -> Result<Duration, Failure> {
         let api: Api<MysqlCluster> = Api::namespaced(self.shared.low_priority_client.clone(), &self.key.namespace);
-        let found = call("read the MysqlCluster", get_with_spec(api, &self.key.name)).await?;
-        let Some((object, spec)) = found.filter(|(object, _)| object.metadata.deletion_timestamp.is_none()) else {
+        let found = call("read the MysqlCluster", get(api, &self.key.name)).await?;
+        let Some(object) = found.filter(|object| object.metadata.deletion_timestamp.is_none()) else {
             return Ok(IDLE);
         };
         if object.spec.instances.is_none() {
             return self.forget(object).await.map(|()| IDLE);
         }
-        let Some(mut cluster) = Cluster::new(object, &spec) else { return Ok(IDLE) };
+        let Some(mut cluster) = Cluster::new(object) else { return Ok(IDLE) };
         cluster.sees_nodes = self.nodes.is_some();
         self.warn(&cluster);
         let prepared = match self.settings.clone() {

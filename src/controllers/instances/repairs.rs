@@ -95,7 +95,7 @@ fn request_for(state: &State, instance: &Instance, accounts: Option<&Generated>)
 pub(super) fn risks(cluster: &Cluster, state: &State) -> Vec<String> {
     let of_instance = |instance: &Instance| {
         let report = instance.report.clone().unwrap_or_default();
-        let early = cluster.additions.keep_binary_logs.is_some() && binary_logs::is_urgent(report.volume);
+        let early = cluster.spec.keep_binary_logs.is_some() && binary_logs::is_urgent(report.volume);
         let early = early.then(|| "the volume is 90% full, so binary logs are purged before keepBinaryLogs".to_owned());
         let name = state.name_of(instance);
         report.warnings.into_iter().chain(early).map(move |warning| format!("{name}: {warning}"))

@@ -3,34 +3,32 @@
 
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::{Api, ResourceExt, core::ObjectMeta};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
-    digest, init_sql,
+    init_sql,
     spec::Cluster,
     steps::{Executor, Failure},
 };
 use crate::{
-    api::{
-        MysqlCluster, MysqlClusterStatus,
-        additions::{BackupAdditions, RestoreAdditions},
-        mysql_cluster::backup::{
-            Restore,
-            status::{RestorePhase, RestoreStatus},
-        },
-    },
     backup::{
         protocol::{Automatic, RENEW, RestoreOrder, RestoreRequest},
         repository::Settings,
     },
-    controllers::backups::repository,
+    controllers::model::{self, digest, repository},
     core::instances::{
         cause::{Cause, Problem},
         protocol::{Accounts, Restored},
         state::{Instance, State},
     },
     k8s::{conditions::cut, secrets::SecretError},
+    v1alpha1::{
+        MysqlCluster, MysqlClusterStatus,
+        mysql_cluster::backup::{
+            Restore,
+            status::{RestorePhase, RestoreStatus},
+        },
+    },
 };
 
 /// Annotation on the pod that restores the data: a hash of `spec.restore`.
@@ -45,34 +43,34 @@ const WARNING: &str = "; warning: ";
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
     spec: Restore,
-    /// The section of the spec that names the repository, as JSON.
-    stored: Value,
     automatic: bool,
 }
 
 impl Wanted {
     /// Returns the restore that `spec.restore` requests, or that `autoRestore` requests for a cluster without data.
-    /// `spec` is the cluster's spec as JSON.
-    pub(super) fn of(cluster: &MysqlCluster, spec: &Value, status: &MysqlClusterStatus) -> Option<Self> {
-        if status.standby.as_ref().is_some_and(super::standby::stored::is_read_only) {
+    pub(super) fn of(cluster: &MysqlCluster, status: &MysqlClusterStatus) -> Option<Self> {
+        if status.standby.as_ref().is_some_and(model::is_read_only) {
             return None;
         }
         if let Some(restore) = &cluster.spec.restore {
-            return Some(Self { spec: restore.clone(), stored: spec["restore"].clone(), automatic: false });
+            return Some(Self { spec: restore.clone(), automatic: false });
         }
         let is_new = cluster.spec.has_only_instances() && status.instances.iter().all(|it| it.version.is_none());
-        let automatic = is_new && BackupAdditions::deserialize(&spec["backup"]).ok()?.auto_restore;
-        let repository = cluster.spec.backup.as_ref().filter(|_| automatic)?.repository.clone();
-        Some(Self { spec: Restore { repository, history: None, to: None }, stored: spec["backup"].clone(), automatic })
+        let backup = cluster.spec.backup.as_ref().filter(|backup| is_new && backup.auto_restore)?;
+        Some(Self { spec: Restore::new(backup.repository.clone()), automatic: true })
     }
 
+    /// Returns the hash that the restoring pod carries. Its form is fixed, because another value restarts the restore.
     fn hash(&self) -> String {
-        let more = [&self.stored["skipGtids"], &self.stored["gcs"]["endpoint"], &self.stored["azure"]["endpoint"]];
-        digest(&if more.iter().all(|it| it.is_null()) { json!(self.spec) } else { json!([self.spec, more]) })
+        let mut spec = self.spec.clone();
+        let gcs = spec.repository.gcs.as_mut().and_then(|it| it.endpoint.take());
+        let azure = spec.repository.azure.as_mut().and_then(|it| it.endpoint.take());
+        let more = [spec.skip_gtids.take(), gcs, azure];
+        digest(&if more.iter().all(Option::is_none) { json!(spec) } else { json!([spec, more]) })
     }
 
     async fn settings(&self, secrets: &Api<Secret>) -> Result<Settings, Failure> {
-        repository::settings(secrets, &self.spec.repository, &self.stored).await.map_err(|error| match error {
+        repository::settings(secrets, &self.spec.repository).await.map_err(|error| match error {
             SecretError::Call(error) => Failure::from(error),
             error => Problem::new(Cause::RestoreFailed, format!("failed to restore: {error}")).into(),
         })
@@ -83,7 +81,7 @@ impl Wanted {
         let invalid =
             |field: &str, why| Problem::new(Cause::InvalidSpec, format!("spec.restore.{field} is invalid: {why}"));
         let target = repository::target(&self.spec.to.clone().unwrap_or_default()).map_err(|why| invalid("to", why))?;
-        let skip = RestoreAdditions::deserialize(&self.stored).ok().and_then(|it| it.skip_gtids).unwrap_or_default();
+        let skip = self.spec.skip_gtids.as_deref().unwrap_or_default();
         let skip = skip.parse().map_err(|error| invalid("skipGtids", format!("{error}")))?;
         let mut automatic = None;
         if self.automatic {
@@ -176,6 +174,8 @@ pub(super) fn warnings(outcome: &RestoreStatus, state: &State) -> Option<String>
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::{
         super::state::tests::{member, writable_state},
         *,
@@ -190,7 +190,7 @@ mod tests {
             "status": { "instances": instances },
         });
         json_patch::merge(&mut object, more);
-        Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap()
+        Cluster::new(serde_json::from_value(object).unwrap()).unwrap()
     }
 
     fn restoring_to(backup: &str) -> Cluster {
@@ -209,6 +209,13 @@ mod tests {
         assert!(restores(true, None));
         assert!(!restores(true, Some("8.4.2")));
         assert!(!restores(false, None));
+    }
+
+    #[test]
+    fn upgrade_keeps_the_hash_of_a_running_restore() {
+        let restore = json!({ "gcs": { "bucket": "backups", "endpoint": "https://gcs" }, "skipGtids": "a:1" });
+        let released = json!([{ "gcs": { "bucket": "backups" } }, ["a:1", "https://gcs", null]]);
+        assert!(!is_outdated(&new_cluster(&json!({ "spec": { "restore": restore } })), &digest(&released)));
     }
 
     #[test]

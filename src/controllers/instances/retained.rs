@@ -1,16 +1,16 @@
 //! Decides how long the claim of a removed instance is kept. Performs no IO.
 
+use baton_client::records::translate::recovery_of;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{observe::Observed, spec::Cluster};
 use crate::{
-    api::{MysqlFailover, mysql_cluster::AcknowledgedStatus},
-    controllers::failover::records::translate::recovery_of,
     core::{
         diagnose::quarantine::doubt_of_record,
         failover::recovery::{Loss, Recovery},
         instances::{role::State, state::Instance},
     },
+    v1alpha1::{MysqlFailover, mysql_cluster::AcknowledgedStatus},
 };
 
 /// Time for which a claim is kept if it cannot have the only copy of a confirmed commit.
@@ -77,22 +77,20 @@ pub(super) fn expired(observed: &Observed, quota_exceeded: bool, now: Timestamp)
 
 #[cfg(test)]
 mod tests {
+    use baton_client::records::translate::{cause_of, status_of};
     use serde_json::json;
 
     use super::{
         super::{claims, objects, observe::Found, spec::tests::cluster},
         *,
     };
-    use crate::{
-        controllers::failover::records::translate::{cause_of, status_of},
-        core::{
-            failover::recovery::Phase,
-            instances::{
-                cause::Cause,
-                state::{Membership, Record},
-            },
-            testing::record::recovery,
+    use crate::core::{
+        failover::recovery::Phase,
+        instances::{
+            cause::Cause,
+            state::{Membership, Record},
         },
+        testing::record::recovery,
     };
 
     fn at(second: i64) -> Timestamp {

@@ -6,12 +6,12 @@ use serde_json::json;
 
 use super::steps::Executor;
 use crate::{
-    api::LABEL_ROLE,
     core::instances::{
         role::State,
         state::{Instance, Membership},
     },
     k8s::deadline::{CallError, call},
+    v1alpha1::LABEL_ROLE,
 };
 
 const PRIMARY: &str = "primary";

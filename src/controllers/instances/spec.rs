@@ -2,25 +2,12 @@
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use kube::ResourceExt;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::{containers, digest, options, restore, standby};
+use super::{containers, options, restore, standby};
 use crate::{
-    api::{
-        MysqlCluster, MysqlClusterStatus,
-        additions::InstanceAdditions,
-        mysql_cluster::{
-            DurabilityMode, Instances,
-            instances::{
-                PrimaryUpdate, names,
-                status::{RevisionStatus, RolloutStatus},
-            },
-        },
-        quantity::Quantity,
-    },
-    controllers::model::key_of,
+    controllers::model::{digest, key_of},
     core::{
         instances::{
             cause::{Cause, Problem},
@@ -30,6 +17,17 @@ use crate::{
             state::{Revision, Spec},
         },
         model::id::ClusterKey,
+    },
+    v1alpha1::{
+        MysqlCluster, MysqlClusterStatus,
+        mysql_cluster::{
+            DurabilityMode, Instances,
+            instances::{
+                PrimaryUpdate, names,
+                status::{RevisionStatus, RolloutStatus},
+            },
+        },
+        quantity::Quantity,
     },
 };
 
@@ -48,8 +46,6 @@ pub(super) struct Cluster {
     /// The object, with the names of its generated Secrets and Services filled in.
     pub(super) object: MysqlCluster,
     pub(super) spec: Instances,
-    /// The fields of `spec.instances` that `Instances` lacks.
-    pub(super) additions: InstanceAdditions,
     pub(super) restore: Option<restore::Wanted>,
     /// `spec.standby` or `spec.import`.
     pub(super) source: Option<standby::source::Source>,
@@ -64,16 +60,15 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Returns `None` if the cluster has no instances. `spec` is its spec as JSON.
-    pub(super) fn new(mut object: MysqlCluster, spec: &Value) -> Option<Self> {
+    /// Returns `None` if the cluster has no instances.
+    pub(super) fn new(mut object: MysqlCluster) -> Option<Self> {
         let (key, status) = (key_of(&object), object.status.take().unwrap_or_default());
         let credentials = &object.spec.credentials;
         Some(Self {
             has_credentials: !credentials.is_unset() && credentials.secret_name != names::operator_secret(&key.name),
             key,
-            additions: InstanceAdditions::deserialize(&spec["instances"]).ok()?,
-            restore: restore::Wanted::of(&object, spec, &status),
-            source: standby::source::Source::of(spec).ok()?,
+            restore: restore::Wanted::of(&object, &status),
+            source: standby::source::Source::of(&object.spec),
             risks: Vec::new(),
             sees_nodes: false,
             uid: object.uid().unwrap_or_default(),
@@ -148,7 +143,7 @@ impl Cluster {
         let restart =
             self.annotation(names::ANNOTATION_RESTART).map(|text| text.chars().take(128).collect()).or_else(last);
         let image = self.spec.image.clone();
-        let metrics = self.additions.metrics;
+        let metrics = self.spec.metrics;
         if metrics && template.is_some_and(uses_metrics_port) {
             let message =
                 "spec.instances.metrics needs port 9104, which a container of the PodTemplate uses; remove one";
@@ -253,6 +248,8 @@ pub(super) fn revision(stored: &RevisionStatus) -> Revision {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use serde_json::Value;
+
     use super::*;
 
     /// Returns the cluster `prod/shop` with `more` merged into the shortest `spec.instances`.
@@ -261,7 +258,7 @@ pub(super) mod tests {
         json_patch::merge(&mut instances, more);
         let metadata = json!({ "name": "shop", "namespace": "prod", "uid": "1" });
         let object = json!({ "metadata": metadata, "spec": { "instances": instances } });
-        Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap()
+        Cluster::new(serde_json::from_value(object).unwrap()).unwrap()
     }
 
     /// A different hash would make an upgrade of the operator restart every database.

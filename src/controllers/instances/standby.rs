@@ -29,12 +29,8 @@ use super::{
     steps::{Executor, Failure},
 };
 use crate::{
-    api::{
-        MysqlClusterStatus,
-        mysql_cluster::standby::{STANDBY_READY, StandbyStatus},
-    },
     backup::standby::{COPY, ORDER, Order},
-    controllers::shared::Shared,
+    controllers::{model, shared::Shared},
     core::{
         instances::{protocol, role::State, state::Instance},
         model::id::ClusterKey,
@@ -47,6 +43,10 @@ use crate::{
     telemetry::event::{
         Event,
         standby::{SideChanged, StandbyObserved},
+    },
+    v1alpha1::{
+        MysqlClusterStatus,
+        mysql_cluster::standby::{STANDBY_READY, StandbyStatus},
     },
 };
 
@@ -125,7 +125,7 @@ impl StandbyController {
             Some(standby) => {
                 status.epoch = status.epoch.max(standby.promoted_in_epoch.filter(|epoch| *epoch > 0));
                 // The next promotion chooses semi-sync replicas for its own head.
-                status.semi_sync.take_if(|_| stored::is_read_only(standby));
+                status.semi_sync.take_if(|_| model::is_read_only(standby));
                 let problems = (&self.routes.routes, self.exporter.failure());
                 Some(self.gauge.describe(&inputs, problems, status.rollout.as_ref(), standby, now))
             }
@@ -216,7 +216,7 @@ fn note_comparison(inputs: &Inputs<'_>, status: &mut StandbyStatus) {
     let Some(before) = inputs.cluster.side().filter(|side| side.phase != Phase::Primary) else { return };
     // Replication skips a whole statement that names a skipped table, such as a RENAME TABLE into a copied database.
     let is_requested = before.phase == Phase::Standby && spec.promote && !spec.skip_databases.is_empty();
-    let hash = Some(super::digest(&json!([spec.skip_databases, spec.skip_gtids])));
+    let hash = Some(crate::controllers::model::digest(&json!([spec.skip_databases, spec.skip_gtids])));
     if is_requested || status.skip_hash != hash {
         (status.compared, status.skip_hash) = (None, hash);
     } else if status.compared.is_none() {
@@ -236,7 +236,7 @@ fn order(executor: &Executor<'_>, instance: &Instance, problem: Option<Reason>) 
         // With only some of the routes, the manager could report that a source does not exist.
         return None;
     }
-    let is_head = match cluster.status.standby.as_ref().filter(|it| stored::is_read_only(it)) {
+    let is_head = match cluster.status.standby.as_ref().filter(|it| model::is_read_only(it)) {
         Some(status) => status.head == Some(executor.state.name_of(instance)),
         None => instance.is_primary(),
     };

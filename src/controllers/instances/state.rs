@@ -14,15 +14,15 @@ use super::{
     standby, status, switchover,
 };
 use crate::{
-    api::{
-        MysqlSwitchover,
-        mysql_cluster::instances::{names, status::RevisionStatus},
-    },
     core::instances::{
         cause::{Cause, Problem},
         protocol::Report,
         role::State,
         state::{self, Check, Claim, Instance, Membership, Pod, Record},
+    },
+    v1alpha1::{
+        MysqlSwitchover,
+        mysql_cluster::instances::{names, status::RevisionStatus},
     },
 };
 

@@ -6,14 +6,6 @@ use serde_json::json;
 
 use super::{members, observe::Observed, placement, restore, spec::Cluster, warnings};
 use crate::{
-    api::{
-        LABEL_CLUSTER, MysqlClusterStatus,
-        common::Truth,
-        mysql_cluster::instances::{
-            names,
-            status::{self as wire, InstanceStatus, ProblemStatus, RetainedClaim, RevisionStatus, RolloutStatus},
-        },
-    },
     core::instances::{
         cause::{Cause, Problem},
         nodes::Nodes,
@@ -23,6 +15,14 @@ use crate::{
         state::{Instance, Membership, Record},
     },
     k8s::conditions::{self, DesiredCondition, cut},
+    v1alpha1::{
+        LABEL_CLUSTER, MysqlClusterStatus,
+        common::Truth,
+        mysql_cluster::instances::{
+            names, status as wire,
+            status::{InstanceStatus, ProblemStatus, RetainedClaim, RevisionStatus, RolloutStatus},
+        },
+    },
 };
 
 /// Maximum length of a problem's message, in bytes.

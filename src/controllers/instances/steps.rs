@@ -29,8 +29,10 @@ use super::{
     switchover,
 };
 use crate::{
-    api::{mysql_cluster::instances::status::RevisionStatus, quantity::Quantity},
-    controllers::{model::resources::ClusterResources, shared::Shared},
+    controllers::{
+        model::{self, resources::ClusterResources},
+        shared::Shared,
+    },
     core::{
         instances::{
             cause::{Cause, Problem},
@@ -47,6 +49,7 @@ use crate::{
         deadline::{CallError, call},
     },
     telemetry::event::{Event, instances::InstanceStep},
+    v1alpha1::{mysql_cluster::instances::status::RevisionStatus, quantity::Quantity},
 };
 
 /// Failure of a reconciliation.
@@ -261,9 +264,7 @@ impl Executor<'_> {
                     "the restored data is gone; delete the MysqlCluster, and apply it again with spec.restore";
                 Err(Problem::new(Cause::RestoreFailed, message).into())
             }
-            None if self.cluster.additions.init_sql.is_empty() => {
-                self.send(number, protocol::BOOTSTRAP, &accounts).await
-            }
+            None if self.cluster.spec.init_sql.is_empty() => self.send(number, protocol::BOOTSTRAP, &accounts).await,
             None => {
                 let scripts = Box::pin(init_sql::read(&self.shared.low_priority_client, self.cluster)).await?;
                 self.send(number, protocol::INITIALIZE, &Initialize { accounts, scripts }).await
@@ -385,9 +386,7 @@ impl Executor<'_> {
             }
             Step::CreatePod(number) => (number, "PodCreated", "created the pod".to_owned()),
             Step::DeletePod(number, reason) => (number, "PodDeleted", format!("deleted the pod, because {reason}")),
-            Step::Bootstrap(number)
-                if self.cluster.status.standby.as_ref().is_some_and(standby::stored::is_read_only) =>
-            {
+            Step::Bootstrap(number) if self.cluster.status.standby.as_ref().is_some_and(model::is_read_only) => {
                 (number, "Copying", "copying the source for the cluster's first server".to_owned())
             }
             Step::Bootstrap(number) if self.cluster.restore.is_some() => {

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::{accounts::Generated, certificates, manager::Managers, members, objects, spec::Cluster, steps::Failure};
 use crate::{
-    api::mysql_cluster::instances::names,
     controllers::routing::services::leftover,
     core::instances::{
         cause::{Cause, Problem},
@@ -20,6 +19,7 @@ use crate::{
         apply::{apply, includes},
         deadline::call,
     },
+    v1alpha1::mysql_cluster::instances::names,
 };
 
 /// Interval at which the objects are read again while the cluster does not change.

@@ -5,15 +5,15 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::{digest, spec::Cluster};
+use super::spec::Cluster;
 use crate::{
-    api::{
+    controllers::{failover::switchovers::ATTEMPTS_MAX, model::digest},
+    core::{instances::state::Switchover, model::id::ServerAddr},
+    k8s::apply::owned_by,
+    v1alpha1::{
         FIELD_MANAGER, MysqlSwitchover, MysqlSwitchoverSpec,
         mysql_switchover::{MAX_WRITE_BLOCK, SwitchoverPhase},
     },
-    controllers::failover::switchovers::ATTEMPTS_MAX,
-    core::{instances::state::Switchover, model::id::ServerAddr},
-    k8s::apply::owned_by,
 };
 
 /// Time for which the engine retries a switchover's failed checks before it refuses the switchover.

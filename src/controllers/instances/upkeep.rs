@@ -77,7 +77,7 @@ pub(super) async fn purge(executor: &Executor<'_>, view: &EngineView, purged_at:
     *purged_at = Instant::now();
     let cluster = executor.cluster;
     let archived = cluster.object.spec.backup.as_ref().map(|_| executor.shared.registry.archived(&cluster.key));
-    let keep_s = cluster.additions.keep_binary_logs.map_or(binary_logs::KEEP_S, |keep| keep.as_ms() / 1000);
+    let keep_s = cluster.spec.keep_binary_logs.map_or(binary_logs::KEEP_S, |keep| keep.as_ms() / 1000);
     for instance in instances.iter().filter(|instance| instance.is(Phase::Running)) {
         if let Some(request) = binary_logs::purge(&view.state.snapshot, volume(instance), archived.as_ref(), keep_s) {
             executor.send(instance.number, protocol::PURGE, &request).await?;

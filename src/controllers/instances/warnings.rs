@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Container, PodTemplateSpec};
 use serde::{Deserialize, de::IgnoredAny};
 
 use super::{options, spec::Cluster, template};
-use crate::api::{
+use crate::v1alpha1::{
     mysql_cluster::instances::{Resources, names::CONTAINER},
     quantity::Quantity,
 };
@@ -36,7 +36,7 @@ pub(super) fn of(cluster: &Cluster) -> Vec<String> {
     let rounded = spec.config.iter().filter(|(_, value)| options::may_be_rounded(value)).map(|(name, _)| {
         format!("spec.instances.config.{name} is too large for Kubernetes to store exactly; put it in quotes")
     });
-    let unused = !cluster.additions.init_sql.is_empty() && !cluster.object.spec.has_only_instances();
+    let unused = !cluster.spec.init_sql.is_empty() && !cluster.object.spec.has_only_instances();
     let unused =
         unused.then(|| "spec.instances.initSql has no effect, because the instances clone existing servers".to_owned());
     let ignored = template_container(cluster).as_ref().map(template::ignored).unwrap_or_default();

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::{
-    api::mysql_cluster as wire,
     core::{
         instances::protocol::{CloneRequest, Password},
         model::{id::ServerAddr, network::Network},
         report::redact::{redact, unlike_user},
     },
     mysql::options::{self, Networks, Options, Queries, Tls, TlsMode},
+    v1alpha1::mysql_cluster as wire,
 };
 
 /// Timeout for connecting to a MySQL server, in milliseconds.

@@ -12,7 +12,6 @@ use super::{
     routes::{ExternalRoutes, ServiceConfig},
 };
 use crate::{
-    api::{MysqlRegistrationSpec, mysql_cluster as wire},
     core::{
         maintain::rebuild::Rebuild,
         model::{
@@ -22,6 +21,7 @@ use crate::{
             snapshot::workload::Recorded,
         },
     },
+    v1alpha1::{MysqlRegistrationSpec, mysql_cluster as wire},
 };
 
 /// Desired state of one cluster: everything that the engine needs from its `MysqlCluster`.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    api::mysql_cluster::{S3Export, Tls},
     core::model::id::ServerAddr,
+    v1alpha1::mysql_cluster::{S3Export, Tls},
 };
 
 /// Destination of an export.

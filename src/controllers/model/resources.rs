@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::{Problem, desired::Desired};
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlRegistrationSpec, MysqlSwitchover, mysql_registration::AuditEntry},
     core::report::reason::Reason,
+    v1alpha1::{MysqlFailover, MysqlOperation, MysqlRegistrationSpec, MysqlSwitchover, mysql_registration::AuditEntry},
 };
 
 /// Latest state of a cluster's resources, as reported by the controller.

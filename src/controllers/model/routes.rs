@@ -1,6 +1,6 @@
 //! The routes that a cluster's spec requests: Services, a DNS name, proxies and Consul keys.
 
-use crate::api::{
+use crate::v1alpha1::{
     MysqlClusterSpec,
     mysql_cluster::{Consul, HaProxy, ProxySql, instances::names, proxy::ProxySettings},
 };
@@ -94,7 +94,7 @@ pub struct ExternalRoutes {
     pub readers: Option<ServiceConfig>,
     /// The name and the options of each Service.
     #[doc(hidden)]
-    pub options: Vec<(String, crate::api::mysql_cluster::routing::ServiceOptions)>,
+    pub options: Vec<(String, crate::v1alpha1::mysql_cluster::routing::ServiceOptions)>,
     /// Baton's own proxy.
     #[doc(hidden)]
     pub proxy: Option<ProxyRoute>,

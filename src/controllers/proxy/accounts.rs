@@ -9,7 +9,6 @@ use kube::{Api, ResourceExt, core::DeserializeGuard};
 use secrecy::ExposeSecret;
 
 use crate::{
-    api::MysqlUser,
     controllers::routing::RouteContext,
     core::instances::protocol::Password,
     k8s::{
@@ -17,6 +16,7 @@ use crate::{
         deadline::{CallError, call},
         secrets::{SecretError, fetch},
     },
+    v1alpha1::MysqlUser,
 };
 
 /// Largest number of `MysqlUser` objects whose passwords are read.

@@ -23,18 +23,9 @@ use serde_json::{Value, json};
 
 use super::DRAIN_MAX;
 use crate::{
-    api::{
-        LABEL_CLUSTER,
-        mysql_cluster::{
-            MYSQL_PORT,
-            instances::Resources,
-            proxy::{ProxySettings, proxy_name},
-        },
-        quantity::Quantity,
-    },
     controllers::{
-        instances::{InstanceSettings, certificates, containers, digest, manager::Managers},
-        model::Problem,
+        instances::{InstanceSettings, certificates, containers, manager::Managers},
+        model::{Problem, digest},
         shared::Shared,
     },
     core::{
@@ -46,6 +37,15 @@ use crate::{
         deadline::call,
         jobs::pod::{mount, secret_volume},
         restored::is_orphan,
+    },
+    v1alpha1::{
+        LABEL_CLUSTER,
+        mysql_cluster::{
+            MYSQL_PORT,
+            instances::Resources,
+            proxy::{ProxySettings, proxy_name},
+        },
+        quantity::Quantity,
     },
 };
 

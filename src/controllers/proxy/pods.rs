@@ -15,9 +15,9 @@ use tokio::sync::watch;
 
 use super::objects;
 use crate::{
-    api::mysql_cluster::MYSQL_PORT,
     controllers::{instances::observe::pod_problem, routing::RouteContext, tasks::send_if_changed},
     core::model::id::ServerAddr,
+    v1alpha1::mysql_cluster::MYSQL_PORT,
 };
 
 /// Largest number of pods that are followed. A rolling update has at most twice the number in the spec.

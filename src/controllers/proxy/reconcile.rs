@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use super::{
-    CONDITION, Proxies,
+    Proxies,
     health::Observed,
     objects::{Objects, REPLICAS},
     pods::{self, Pods},
@@ -25,7 +25,6 @@ use super::{
     target::{Target, View},
 };
 use crate::{
-    api::{MysqlClusterStatus, common::Truth, mysql_cluster::proxy::proxy_name},
     controllers::{
         instances::manager::Managers,
         model::{Problem, desired::Desired},
@@ -43,6 +42,11 @@ use crate::{
         stored_cluster::{self, StoredCluster},
     },
     telemetry::metrics::proxies::ProxyFigures,
+    v1alpha1::{
+        MysqlClusterStatus,
+        common::Truth,
+        mysql_cluster::proxy::{PROXY_READY, proxy_name},
+    },
 };
 
 /// Pause of both loops when nothing changes. Leadership can begin and end without a notification.
@@ -323,8 +327,8 @@ async fn apply(proxies: &Proxies, desired: &Desired, identity: &watch::Sender<Id
 /// Sets the condition, or removes it for `None`. Returns whether that succeeded.
 async fn write_condition(context: &RouteContext, condition: Option<Result<String, Problem>>) -> bool {
     let wanted = Vec::from_iter(condition.map(|condition| match condition {
-        Ok(message) => DesiredCondition::new(CONDITION, Truth::True, "Proxying", &message),
-        Err(problem) => DesiredCondition::new(CONDITION, Truth::False, &problem.category, &problem.message),
+        Ok(message) => DesiredCondition::new(PROXY_READY, Truth::True, "Proxying", &message),
+        Err(problem) => DesiredCondition::new(PROXY_READY, Truth::False, &problem.category, &problem.message),
     }));
     let generation = context.desired.borrow().generation;
     let change = |cluster: &StoredCluster| {
@@ -332,10 +336,10 @@ async fn write_condition(context: &RouteContext, condition: Option<Result<String
         let mut conditions = before.conditions.clone();
         let new = conditions::render(&conditions, &wanted, generation, Timestamp::now()).into_iter().next();
         // The place in the list stays, so that an unchanged condition causes no write.
-        match (conditions.iter_mut().find(|it| it.type_ == CONDITION), new.filter(|_| !wanted.is_empty())) {
+        match (conditions.iter_mut().find(|it| it.type_ == PROXY_READY), new.filter(|_| !wanted.is_empty())) {
             (Some(old), Some(new)) => *old = new,
             (None, new) => conditions.extend(new),
-            (Some(_), None) => conditions.retain(|it| it.type_ != CONDITION),
+            (Some(_), None) => conditions.retain(|it| it.type_ != PROXY_READY),
         }
         Ok::<_, Infallible>(Some(MysqlClusterStatus { conditions, ..before }).filter(|_| context.shared.leads()))
     };

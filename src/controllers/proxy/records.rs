@@ -8,12 +8,12 @@ use tokio::time::Instant;
 
 use super::Proxies;
 use crate::{
-    api::{MysqlFailover, MysqlFailoverStatus, mysql_cluster::proxy::ConnectionsStatus},
     core::model::id::Epoch,
     k8s::{
         deadline::{CALL, CallError},
         status,
     },
+    v1alpha1::{MysqlFailover, MysqlFailoverStatus, mysql_cluster::proxy::ConnectionsStatus},
 };
 
 /// Time after a recovery from which the counts are written although connections have not left the old primary yet.

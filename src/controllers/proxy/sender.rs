@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep};
 
 use super::{Proxies, handle::Contact, target::Target};
 use crate::{
-    api::mysql_cluster::TlsMode,
     controllers::{instances::manager::ControlClient, model::desired::Desired},
     core::model::id::ServerAddr,
+    v1alpha1::mysql_cluster::TlsMode,
 };
 
 /// Pause between two assignments that are the same.

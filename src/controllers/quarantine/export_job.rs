@@ -7,10 +7,6 @@ use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, EnvVar, PersistentVolumeC
 use sha2::{Digest, Sha256};
 
 use crate::{
-    api::{
-        MysqlClusterStatus,
-        mysql_cluster::{self, ExportState, MysqlClusterSpec, S3Export, instances::names::LABEL_INSTANCE},
-    },
     controllers::model::{exports::Target, pods::PodServer},
     core::{
         instances::protocol,
@@ -21,9 +17,13 @@ use crate::{
         Task, Work,
         pod::{Program, optional_secret, secret, secret_volume, text},
     },
+    v1alpha1::{
+        MysqlClusterStatus,
+        mysql_cluster::{self, ExportState, MysqlClusterSpec, S3Export, instances::names::LABEL_INSTANCE},
+    },
 };
 
-pub use crate::controllers::model::exports::ExportSettings;
+pub use crate::{compat::controllers::export_settings, controllers::model::exports::ExportSettings};
 
 /// Deadline of the export Job, in seconds. The program has a shorter deadline, so that it exits before Kubernetes kills
 /// it.
@@ -98,7 +98,7 @@ impl Target {
 
 /// Returns the export settings, or `None` if the spec configures no destination.
 #[must_use]
-pub fn export_settings(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<ExportSettings> {
+pub(crate) fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<ExportSettings> {
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
     let own_volumes = || {
         let instances = pods.iter().filter(|(_, pod)| pod.facts.instance.is_some());

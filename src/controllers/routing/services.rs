@@ -332,7 +332,7 @@ impl Routing {
     }
 
     async fn apply(&self, slice: &EndpointSlice) -> Result<(), CallError> {
-        let params = kube::api::PatchParams::apply(crate::api::FIELD_MANAGER).force();
+        let params = kube::api::PatchParams::apply(crate::v1alpha1::FIELD_MANAGER).force();
         let (name, patch) = (slice.name_any(), kube::api::Patch::Apply(slice));
         within(BUDGET, "apply the EndpointSlice", self.slices.patch(&name, &params, &patch)).await.map(drop)
     }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::controllers::cluster::{status::tests::view, validate::tests::desired};
+use crate::controllers::cluster::{status::tests::view, validation::tests::desired};
 
 fn addr(text: &str) -> ServerAddr {
     text.parse().unwrap()

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
-use serde::Deserialize;
 use serde_json::json;
 
 use super::{
@@ -14,15 +13,14 @@ use super::{
     stored::Stored,
 };
 use crate::{
-    api::{MysqlUser, additions::UserAdditions, mysql_user::ANNOTATION_COPY_OF},
     k8s::deadline::call,
+    v1alpha1::{MysqlUser, mysql_user::ANNOTATION_COPY_OF},
 };
 
 /// Writes `content` to each Secret of `spec.copySecretTo`, and removes it from those that are no longer listed. A
 /// failure for one Secret does not block the others.
 pub(super) async fn update(stored: &mut Stored<MysqlUser>, content: &Content) -> Result<(), Problem> {
-    let spec =
-        UserAdditions::deserialize(&stored.spec).map_err(|error| Problem::stalled("InvalidSpec", error.to_string()))?;
+    let spec = &stored.object.spec;
     let own = secret::name(&stored.object);
     let wanted =
         spec.copy_secret_to.iter().map(|copy| format!("{}/{}", copy.namespace, copy.name.as_ref().unwrap_or(&own)));

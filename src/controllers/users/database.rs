@@ -1,7 +1,7 @@
 //! Reconciles a `MysqlDatabase`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{Client, ResourceExt};
+use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
@@ -12,14 +12,17 @@ use super::{
     stored::Stored,
 };
 use crate::{
-    api::{MysqlDatabase, MysqlDatabaseSpec, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
-    controllers::optional_kinds::{self, Events},
+    controllers::{
+        optional_kinds::{self, Events},
+        shared::Shared,
+    },
     mysql::dialect::users::{Statement, database},
+    v1alpha1::{MysqlDatabase, MysqlDatabaseSpec, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
 };
 
 impl Managed for MysqlDatabase {
-    fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>> {
-        optional_kinds::start(client, namespaces)
+    fn watches(shared: &Shared, namespaces: &[String]) -> Vec<Events<Self>> {
+        optional_kinds::start(shared, namespaces)
     }
 
     fn cluster_name(&self) -> &str {

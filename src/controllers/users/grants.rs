@@ -9,7 +9,7 @@ use super::{
     names::{SYSTEM_SCHEMAS, check_name, is_system_schema},
     problem::Problem,
 };
-use crate::api::mysql_user::Grant;
+use crate::v1alpha1::mysql_user::Grant;
 
 pub(super) use crate::mysql::dialect::users::grants::{Grants, Level, changes};
 

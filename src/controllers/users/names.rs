@@ -2,7 +2,7 @@
 
 use super::problem::Problem;
 
-pub(super) use crate::sql_script::SYSTEM_SCHEMAS;
+pub(super) use baton_script::SYSTEM_SCHEMAS;
 
 /// Checks whether `name` is one of [`SYSTEM_SCHEMAS`], in any case.
 pub(super) fn is_system_schema(name: &str) -> bool {

@@ -8,8 +8,8 @@ use super::{
     problem::Problem,
 };
 use crate::{
-    api::{MysqlUserSpec, mysql_user::Origin},
     mysql::dialect::users::{Statement, account},
+    v1alpha1::{MysqlUserSpec, mysql_user::Origin},
 };
 
 /// The desired state of an account.

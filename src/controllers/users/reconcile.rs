@@ -15,10 +15,10 @@ use tokio::sync::watch;
 
 use super::{RECHECK, primary::Primary, problem::Problem, secret, stored::Stored};
 use crate::{
-    api::{MysqlCluster, mysql_user::Origin},
     controllers::{model::Known, optional_kinds::Events, shared::Shared},
     core::model::id::ClusterKey,
     k8s::deadline::{CallError, call},
+    v1alpha1::{MysqlCluster, mysql_user::Origin},
 };
 
 /// Pause before the next attempt while waiting for the cluster or the API server.
@@ -36,7 +36,7 @@ pub(super) trait Managed:
     + 'static
 {
     /// Starts the watches of this kind.
-    fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>>;
+    fn watches(shared: &Shared, namespaces: &[String]) -> Vec<Events<Self>>;
     /// Returns `spec.clusterName`.
     fn cluster_name(&self) -> &str;
     /// Returns the name in MySQL, in a form that is equal for objects that mean the same account or database.
@@ -264,7 +264,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::api::MysqlUser;
+    use crate::v1alpha1::MysqlUser;
 
     /// Returns a `MysqlUser` for the account `app` at `host`.
     fn peer(name: &str, host: &str, created_s: u32) -> Peer {

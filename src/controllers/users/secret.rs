@@ -14,8 +14,8 @@ use super::{
     names::is_system_schema, password, primary::Primary, problem::Problem, reconcile::Managed, user::user_name,
 };
 use crate::{
-    api::{FIELD_MANAGER, LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
     k8s::deadline::call,
+    v1alpha1::{FIELD_MANAGER, LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
 };
 
 /// The keys that Baton maintains in a generated Secret. Other keys are left alone.

@@ -9,24 +9,22 @@ use serde_json::{Value, json};
 
 use super::{problem::Problem, reconcile::Managed};
 use crate::{
-    api::{
-        FIELD_MANAGER,
-        common::Truth,
-        mysql_user::{FINALIZER_DROP, Origin},
-    },
     k8s::{
-        cache::{Lean, get_with_spec, lean},
+        cache::{Lean, get, lean},
         conditions::{self, DesiredCondition},
         deadline::{CallError, call},
         status,
+    },
+    v1alpha1::{
+        FIELD_MANAGER,
+        common::Truth,
+        mysql_user::{FINALIZER_DROP, Origin},
     },
 };
 
 /// An object as the API server last returned it.
 pub(super) struct Stored<K> {
     pub(super) object: K,
-    /// The object's spec as JSON.
-    pub(super) spec: Value,
     pub(super) client: Client,
     /// Whether another object waits to take over the account or database.
     pub(super) has_heir: bool,
@@ -37,8 +35,8 @@ impl<K: Managed> Stored<K> {
     /// Reads the object. The cached one is trimmed, and may lack the latest `status.origin`.
     pub(super) async fn read(client: &Client, namespace: &str, name: &str) -> Result<Option<Self>, CallError> {
         let api: Api<K> = Api::namespaced(client.clone(), namespace);
-        let found = call("read the object", get_with_spec(api.clone(), name)).await?;
-        Ok(found.map(|(object, spec)| Self { object, spec, client: client.clone(), has_heir: false, api: lean(api) }))
+        let found = call("read the object", get(api.clone(), name)).await?;
+        Ok(found.map(|object| Self { object, client: client.clone(), has_heir: false, api: lean(api) }))
     }
 
     pub(super) fn has_finalizer(&self) -> bool {

@@ -20,18 +20,23 @@ use super::{
     stored::Stored,
 };
 use crate::{
-    api::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
-    controllers::optional_kinds::{self, Events},
-    mysql::dialect::{
-        account_name,
-        users::{self, Statement},
+    controllers::{
+        optional_kinds::{self, Events},
+        shared::Shared,
     },
-    password_hash,
+    mysql::{
+        dialect::{
+            account_name,
+            users::{self, Statement},
+        },
+        password_hash,
+    },
+    v1alpha1::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
 };
 
 impl Managed for MysqlUser {
-    fn watches(client: &Client, namespaces: &[String]) -> Vec<Events<Self>> {
-        optional_kinds::start(client, namespaces)
+    fn watches(shared: &Shared, namespaces: &[String]) -> Vec<Events<Self>> {
+        optional_kinds::start(shared, namespaces)
     }
 
     fn cluster_name(&self) -> &str {

@@ -4,6 +4,7 @@
 use std::{fmt, io, net::SocketAddr, time::Duration};
 
 use axum::{Router, extract, http::Request};
+use baton_http::{listen, tls::Certificates};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -18,10 +19,7 @@ use super::{
     connections::{Connections, Login, Slot},
     tls::{self, Files},
 };
-use crate::{
-    http::orchestrator,
-    http_server::{self, listen, tls::Certificates},
-};
+use crate::http::orchestrator;
 
 /// Maximum number of concurrent connections to the API.
 const CONNECTIONS: usize = 256;
@@ -171,7 +169,7 @@ async fn serve_connection(
         request
     };
     let router = Router::new().fallback_service(MapRequestLayer::new(add_peer).layer(router));
-    http_server::serve_connection(stream, router, READ_TIMEOUT, stop.cancelled()).await;
+    baton_http::serve_connection(stream, router, READ_TIMEOUT, stop.cancelled()).await;
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 
 use std::{io, path::PathBuf, time::Duration};
 
+use baton_http::tls::{Certificates, Clients};
 use rustls::pki_types::CertificateDer;
 use x509_cert::{Certificate, der::Decode};
-
-use crate::http_server::tls::{Certificates, Clients};
 
 /// Minimum time between two reads of the certificate files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);

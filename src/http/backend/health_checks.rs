@@ -7,7 +7,7 @@ use axum::{
 };
 
 use crate::{
-    controllers::cluster::registry::{ClusterHandle, ClusterRegistry},
+    controllers::shared::registry::{ClusterHandle, ClusterRegistry},
     core::{
         model::id::{ClusterKey, ServerAddr},
         report::status::ClusterView,

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use super::orchestrator::ApiBackend;
 use crate::{
-    controllers::cluster::{registry::ClusterHandle, remote::RECORDING_MAX},
+    controllers::shared::{registry::ClusterHandle, remote::RECORDING_MAX},
     core::{
         failover::guided::{self, Plan, Situation},
         model::id::{ClusterKey, ServerAddr},
@@ -198,7 +198,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::{cluster::validate::tests::desired, model::resources::ClusterResources},
+        controllers::{cluster::validation::tests::desired, model::resources::ClusterResources},
         core::{model::id::Epoch, report::status::ClusterView},
         engine::{cluster_state::StateRequest, facts::History},
         http::backend::ui::tests::{api_backend, with_shop},

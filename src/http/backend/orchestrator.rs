@@ -13,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use baton_client::{changes::acknowledge, records::history::is_unacknowledged, registrations};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use jiff::Timestamp;
 use kube::{Client, ResourceExt};
@@ -20,16 +21,13 @@ use tokio::{sync::watch, time::timeout};
 
 use super::reload::Files;
 use crate::{
-    api::MysqlCluster,
     controllers::{
-        cluster::{
-            mysql_cluster::Known,
+        cluster::status::is_managed,
+        model::{Known, connect::session_options, resources::ClusterResources},
+        shared::{
             registry::{ClusterHandle, ClusterRegistry, RESPONSE_TIMEOUT},
-            status::is_managed,
+            shards::Shards,
         },
-        failover::records::history::is_unacknowledged,
-        model::{connect::session_options, resources::ClusterResources},
-        shards::Shards,
     },
     core::model::{
         gtid::GtidSet,
@@ -44,12 +42,12 @@ use crate::{
         },
     },
     k8s::{
-        changes::acknowledge,
         lease::{self, ElectionState, Leader},
         recovery_switch::{Recoveries, RecoverySwitchReceiver, Switch},
-        registrations, requests,
+        requests,
     },
     mysql::binlog,
+    v1alpha1::MysqlCluster,
 };
 
 /// Longest wait for the cached cluster state to show a promotion that its MysqlFailover record already shows.

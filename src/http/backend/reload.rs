@@ -87,13 +87,14 @@ mod tests {
         body::{Body, to_bytes},
         http::Request,
     };
+    use baton_convert::orchestrator::reload::read;
     use serde_json::json;
     use tokio::sync::{mpsc, watch};
     use tower::ServiceExt;
 
     use super::*;
     use crate::{
-        controllers::{cluster::registry::ClusterHandle, model::resources::ClusterResources},
+        controllers::{model::resources::ClusterResources, shared::registry::ClusterHandle},
         core::report::status::ClusterView,
         engine::{
             cluster_state::{ClusterState, StateRequest},
@@ -106,7 +107,6 @@ mod tests {
             },
             orchestrator::router,
         },
-        import::orchestrator::reload::read,
         testing::{
             api_server::ApiServer,
             folder::Folder,

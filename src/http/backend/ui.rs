@@ -6,6 +6,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
+use baton_client::{changes, registrations};
 use futures::{
     FutureExt,
     future::{BoxFuture, join_all},
@@ -15,15 +16,18 @@ use serde_json::json;
 
 use super::orchestrator::{ApiBackend, caller_name};
 use crate::{
-    api::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::AuditEntry},
     controllers::model::resources::Objects,
     core::model::id::ClusterKey,
     engine::ports::Clock,
     http::{
         orchestrator::{ActionResult, Clusters, health::Node, operations::ActionRequest},
-        ui::{Change, Cluster, Source},
+        ui::{
+            Change,
+            source::{Cluster, Source},
+        },
     },
-    k8s::{changes, registrations, requests},
+    k8s::requests,
+    v1alpha1::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::AuditEntry},
 };
 
 /// Returns the audit entry for a change. An acknowledged recovery gets none, because its MysqlFailover record already
@@ -131,13 +135,15 @@ pub(crate) mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::controllers::model::resources::ClusterResources;
     use crate::{
-        controllers::cluster::{
-            change::Refusal,
-            mysql_cluster::{Controller, Scope},
-            registry::ClusterRegistry,
-            status::Problem,
+        controllers::{
+            cluster::{
+                change::Refusal,
+                mysql_cluster::{Controller, Scope},
+                status::Problem,
+            },
+            model::resources::ClusterResources,
+            shared::registry::ClusterRegistry,
         },
         core::election::Timing,
         engine::clock::SystemClock,
@@ -162,7 +168,7 @@ pub(crate) mod tests {
         let (_, leader) = Elector::new(server.client(), lease, Arc::new(clock.clone()));
         let (sender, _) = mpsc::channel(1);
         let controller = Controller::new(&server.client(), Scope::All, sender);
-        let (known, mut synced) = (controller.known(), controller.synced());
+        let (known, mut synced) = (controller.clusters(), controller.synced());
         tokio::spawn(controller.run(CancellationToken::new()));
         timeout(Duration::from_secs(5), synced.wait_for(|synced| *synced)).await.unwrap().unwrap();
         let (registry, client) = (ClusterRegistry::default(), server.client());

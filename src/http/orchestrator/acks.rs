@@ -90,7 +90,7 @@ async fn by_id(State(backend): State<Backend>, Path(id): Path<u64>, params: Para
 }
 
 async fn by_uid(State(backend): State<Backend>, Path(uid): Path<String>, params: Parameters) -> ApiResult {
-    let wanted = uid.clone();
+    let wanted = super::recovery_history::stored_name(&backend, uid.clone()).await;
     one(&backend, &params, uid, move || {
         let wanted = wanted.clone();
         Box::new(move |record| recovery::uid(record) == wanted)

@@ -8,6 +8,7 @@ use axum::{
     response::IntoResponse,
     routing::get,
 };
+use baton_client::render::{history::unrecorded, record};
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -24,12 +25,13 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_failover::SWITCHOVER, mysql_registration::AuditEntry},
     core::{
         failover::recovery::RecoveryKind,
         model::id::{ClusterKey, ServerAddr},
     },
-    render::{history::unrecorded, record},
+    v1alpha1::{
+        MysqlFailover, MysqlOperation, MysqlSwitchover, mysql_failover::SWITCHOVER, mysql_registration::AuditEntry,
+    },
 };
 
 type Server = (String, String);

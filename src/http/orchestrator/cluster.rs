@@ -8,11 +8,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::{
-    api::{
-        MysqlFailover, MysqlRegistrationSpec,
-        mysql_cluster::{MYSQL_PORT, Maintenance},
-        mysql_registration::MaintenanceWindow,
-    },
     core::{
         model::{
             id::{ClusterKey, ServerAddr},
@@ -23,6 +18,11 @@ use crate::{
         report::live::lag_s,
     },
     engine::cluster_state::ClusterState,
+    v1alpha1::{
+        MysqlFailover, MysqlRegistrationSpec,
+        mysql_cluster::{MYSQL_PORT, Maintenance},
+        mysql_registration::MaintenanceWindow,
+    },
 };
 
 /// Replication lag, in seconds, above which a replica is reported as a problem. Matches orchestrator's

@@ -8,11 +8,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::cluster::Cluster;
 use crate::{
-    api::{
-        MysqlFailover,
-        mysql_failover::{LostRole, MysqlFailoverStatus},
-        mysql_registration::MaintenanceWindow,
-    },
     core::{
         diagnose::analysis::Code,
         model::{
@@ -22,6 +17,11 @@ use crate::{
             snapshot::ServerState,
             version::Flavor,
         },
+    },
+    v1alpha1::{
+        MysqlFailover,
+        mysql_failover::{LostRole, MysqlFailoverStatus},
+        mysql_registration::MaintenanceWindow,
     },
 };
 

@@ -10,7 +10,6 @@ use super::{
     timestamps::{self, Timestamps, rfc3339_stamp},
 };
 use crate::{
-    api::mysql_cluster::PromotionRule as Registered,
     core::{
         failover::candidate,
         model::{
@@ -23,6 +22,7 @@ use crate::{
         },
         report::live::lag_s,
     },
+    v1alpha1::mysql_cluster::PromotionRule as Registered,
 };
 
 /// Maximum age of the last probe, in milliseconds, for a server to count as recently checked.

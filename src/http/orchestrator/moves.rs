@@ -18,7 +18,6 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::mysql_operation::OperationAction as Action,
     core::{
         maintain::relocation::obstacle,
         model::{
@@ -26,6 +25,7 @@ use crate::{
             policy::patterns::{Compiler, PatternError},
         },
     },
+    v1alpha1::mysql_operation::OperationAction as Action,
 };
 
 type Server = (String, String);

@@ -16,7 +16,7 @@ use super::{
     Backend,
     cluster::{self, Cluster},
 };
-use crate::{api::mysql_cluster::MYSQL_PORT, core::model::id::ServerAddr};
+use crate::{core::model::id::ServerAddr, v1alpha1::mysql_cluster::MYSQL_PORT};
 
 /// Timeout of a DNS lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);

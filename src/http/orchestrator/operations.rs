@@ -15,17 +15,17 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{
-        MysqlFailoverSpec, MysqlOperationSpec, MysqlSwitchoverSpec,
-        common::Duration,
-        mysql_failover::{FORCED, FailoverCause, LostRole},
-        mysql_operation::OperationAction as Action,
-    },
     core::model::{
         id::{ClusterKey, ServerAddr},
         observation::Receiver,
     },
     http::access::caller,
+    v1alpha1::{
+        MysqlFailoverSpec, MysqlOperationSpec, MysqlSwitchoverSpec,
+        common::Duration,
+        mysql_failover::{FORCED, FailoverCause, LostRole},
+        mysql_operation::OperationAction as Action,
+    },
 };
 
 /// Name of this API in the `requestedBy` field of the resources that it creates.

@@ -20,8 +20,8 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{MysqlRegistrationSpec, mysql_cluster::MYSQL_PORT, mysql_registration::Pool},
     core::model::id::ServerAddr,
+    v1alpha1::{MysqlRegistrationSpec, mysql_cluster::MYSQL_PORT, mysql_registration::Pool},
 };
 
 /// Lifetime of a submitted pool.

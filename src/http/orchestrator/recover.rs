@@ -14,11 +14,11 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::mysql_operation::OperationAction,
     core::{
         diagnose::analysis::{self, Act, Analysis},
         model::id::ServerAddr,
     },
+    v1alpha1::mysql_operation::OperationAction,
 };
 
 /// Maximum length of a failover's reason, in characters.

@@ -13,14 +13,14 @@ use super::{
     timestamps::rfc3339_stamp,
 };
 use crate::{
-    api::{
+    core::{diagnose::analysis::code::Code, model::id::ServerAddr},
+    v1alpha1::{
         ANNOTATION_ACKNOWLEDGED_BY, ANNOTATION_ACKNOWLEDGED_COMMENT, MysqlFailover,
         mysql_failover::{
             LostRole, MysqlFailoverStatus,
             status::{FailoverPhase, StepOutcome},
         },
     },
-    core::{diagnose::analysis::code::Code, model::id::ServerAddr},
 };
 
 /// Number of hexadecimal digits of an object's UID that form the low bits of its numeric ID. The high bits are the
@@ -194,7 +194,7 @@ pub(super) fn acknowledged_at(record: &MysqlFailover) -> Option<Timestamp> {
 pub fn steps(record: &MysqlFailover) -> Vec<Step> {
     let steps = record.status.iter().flat_map(|status| &status.steps);
     let at = |ms| record.began().map(|began| stamp(later(began, ms))).unwrap_or_default();
-    let step = |(id, step): (usize, &crate::api::mysql_failover::status::StepStatus)| Step {
+    let step = |(id, step): (usize, &crate::v1alpha1::mysql_failover::status::StepStatus)| Step {
         id: id.saturating_add(1),
         uid: uid(record).to_owned(),
         audit_at: at(step.started_ms),

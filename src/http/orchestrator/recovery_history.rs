@@ -8,6 +8,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
+use baton_client::records;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -23,7 +24,6 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::MysqlFailover,
     core::{
         diagnose::analysis::{Analysis, analyse_topology},
         failover::cooldown,
@@ -32,6 +32,7 @@ use crate::{
         report::reason::Reason,
     },
     engine::cluster_state::ClusterState,
+    v1alpha1::MysqlFailover,
 };
 
 /// Number of entries per page of a paginated API response.
@@ -61,8 +62,9 @@ pub(super) fn routes() -> Table {
             .plain::<Vec<Recovery>>(
                 &format!("/{list}/uid/{{uid}}"),
                 "The recovery with the given MysqlFailover name",
-                get(|backend, Path(uid): Path<String>, params| {
-                    one(backend, params, move |record| recovery::uid(record) == uid)
+                get(async |backend: State<Backend>, Path(uid): Path<String>, params| {
+                    let uid = stored_name(&backend, uid).await;
+                    one(backend, params, move |record| recovery::uid(record) == uid).await
                 }),
             );
         for by in ["cluster", "alias"] {
@@ -138,6 +140,13 @@ async fn one(
     Ok(listed(&clusters, &params, 0, wanted))
 }
 
+/// Returns the name under which the record `uid` is stored, or `uid` if there is none.
+pub(super) async fn stored_name(backend: &Backend, uid: String) -> String {
+    let clusters = backend.all().await;
+    records::find(clusters.iter().flat_map(|cluster| cluster.records.iter()), &uid)
+        .map_or(uid, kube::ResourceExt::name_any)
+}
+
 /// Returns the clusters in which to search for the recovery that matches `wanted`.
 async fn with_record(
     backend: &Backend,
@@ -166,6 +175,7 @@ fn listed(
 }
 
 async fn steps(State(backend): State<Backend>, Path(uid): Path<String>) -> ApiResult {
+    let uid = stored_name(&backend, uid).await;
     let wanted = |record: &MysqlFailover| recovery::uid(record) == uid;
     let clusters = with_record(&backend, wanted).await?;
     let record = clusters.iter().flat_map(|cluster| cluster.records.iter()).find(|record| wanted(record));

@@ -21,11 +21,11 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{
+    core::model::id::ServerAddr,
+    v1alpha1::{
         MysqlRegistrationSpec,
         mysql_registration::{Candidate, MaintenanceWindow},
     },
-    core::model::id::ServerAddr,
 };
 
 /// Default duration of a downtime or maintenance.

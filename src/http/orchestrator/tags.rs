@@ -14,8 +14,8 @@ use super::{
     table::Table,
 };
 use crate::{
-    api::{MysqlRegistrationSpec, mysql_registration::Tag},
     core::model::id::ServerAddr,
+    v1alpha1::{MysqlRegistrationSpec, mysql_registration::Tag},
 };
 
 type Server = (String, String);

@@ -15,7 +15,7 @@ use super::{
     success,
     table::Table,
 };
-use crate::api::{MysqlSwitchoverSpec, mysql_switchover::MAX_WRITE_BLOCK};
+use crate::v1alpha1::{MysqlSwitchoverSpec, mysql_switchover::MAX_WRITE_BLOCK};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Call {

@@ -15,13 +15,13 @@ use tower::ServiceExt;
 
 use super::{cluster::Cluster, *};
 use crate::{
-    api::{ANNOTATION_ACKNOWLEDGED_BY, ANNOTATION_ACKNOWLEDGED_COMMENT},
     core::model::{
         id::ClusterKey,
         observation::{FailureKind, Receiver},
     },
     engine::{cluster_state::ClusterState, facts::History},
     testing::snapshot::{self, policy},
+    v1alpha1::{ANNOTATION_ACKNOWLEDGED_BY, ANNOTATION_ACKNOWLEDGED_COMMENT},
 };
 
 mod audited;

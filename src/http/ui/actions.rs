@@ -13,28 +13,32 @@ use axum::{
     response::{Html, IntoResponse, Response},
     routing::post,
 };
+use baton_client::{
+    records,
+    render::{gitops, record},
+};
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::timeout;
 
 use super::{
-    Change, Cluster, MaintenanceRequest, Shared,
+    Change, MaintenanceRequest, Shared,
     cluster::restrictions,
     form::{ActionForm, PageAction},
     plan::{Plan, Reason, Selection, check, check_failover, check_operation, choices, forced},
 };
 use crate::{
-    api::{
+    core::model::id::ClusterKey,
+    http::{
+        access::caller::{self, Caller},
+        orchestrator::operations::ActionRequest,
+        ui::source::Cluster,
+    },
+    v1alpha1::{
         MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchoverSpec,
         mysql_failover::{FORCED, FailoverCause, LostRole},
         mysql_operation::OperationAction,
         mysql_switchover::MAX_WRITE_BLOCK,
     },
-    core::model::id::ClusterKey,
-    http::{
-        access::caller::{self, Caller},
-        orchestrator::operations::ActionRequest,
-    },
-    render::{gitops, record},
 };
 
 /// Maximum size of a request body, in bytes.
@@ -259,7 +263,8 @@ async fn execute(shared: &Shared, cluster: &Cluster, form: &ActionForm) -> Resul
         }
         PageAction::Acknowledge => {
             let comment = non_empty(&form.reason);
-            Change::Acknowledge { record: form.record.clone(), by: requester(), comment }
+            let stored = records::find(cluster.records.iter(), &form.record).and_then(|it| it.metadata.name.clone());
+            Change::Acknowledge { record: stored.unwrap_or_else(|| form.record.clone()), by: requester(), comment }
         }
     };
     let known = |status: &MysqlClusterStatus| status.servers.iter().any(|server| server.address == form.server);

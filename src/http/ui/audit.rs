@@ -5,12 +5,15 @@ use std::cmp::Reverse;
 
 use askama::Template;
 
-use super::{Cluster, Page, PageData, Part, Search, text};
+use super::{Page, PageData, Part, Search, text};
 use crate::{
     core::model::id::ServerAddr,
-    http::orchestrator::{
-        audit_log::{self, of_change, of_cluster, unverified},
-        cluster::Key,
+    http::{
+        orchestrator::{
+            audit_log::{self, of_change, of_cluster, unverified},
+            cluster::Key,
+        },
+        ui::source::Cluster,
     },
 };
 

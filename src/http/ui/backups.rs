@@ -1,19 +1,17 @@
 //! The part of a cluster's page about backups: a timeline of the restorable times, and the newest backups.
 
 use askama::Template;
+use baton_client::render::{backups, cluster::condition};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Part, text};
-use crate::{
-    api::{
-        MysqlCluster,
-        mysql_cluster::backup::{
-            ARCHIVING, BACKED_UP,
-            status::{BackupStatus, StoredBackup, TimeRange},
-        },
+use crate::v1alpha1::{
+    MysqlCluster,
+    mysql_cluster::backup::{
+        ARCHIVING, BACKED_UP,
+        status::{BackupStatus, StoredBackup, TimeRange},
     },
-    render::{backups, cluster::condition},
 };
 
 /// ID of the part.

@@ -2,27 +2,28 @@
 //! history.
 
 use askama::Template;
+use baton_client::render::{
+    cluster::{self, Restriction, Verdict},
+    history::{self, Entry},
+    instances::inactive,
+    pods::PodNames,
+    record, times, tree,
+};
 use jiff::Timestamp;
 
 use super::{
-    Cluster, Page, PageData, Part, audit, backups, instances,
+    Page, PageData, Part, audit, backups, instances,
     operations::{Offer, offers},
     state::{Level, State, running_recovery},
     text::{self, Numbers, to_html},
     topology,
 };
 use crate::{
-    api::{
+    core::{failover::recovery::CandidateRecord, model::id::ServerAddr},
+    http::ui::source::Cluster,
+    v1alpha1::{
         MysqlCluster, MysqlClusterStatus, MysqlOperation,
         mysql_cluster::{AnalysisStatus, ServerStatus},
-    },
-    core::{failover::recovery::CandidateRecord, model::id::ServerAddr},
-    render::{
-        cluster::{self, Restriction, Verdict},
-        history::{self, Entry},
-        instances::inactive,
-        pods::PodNames,
-        record, times, tree,
     },
 };
 

@@ -1,18 +1,16 @@
 //! The part of a cluster's page about the servers that Baton runs: the rollout, the instances, the standby and retained claims.
 
 use askama::Template;
+use baton_client::render::instances;
 use jiff::Timestamp;
 
 use super::{
     Part,
     text::{self, to_html},
 };
-use crate::{
-    api::{
-        MysqlCluster,
-        mysql_cluster::instances::status::{InstanceStatus, ProblemStatus, RolloutStatus},
-    },
-    render::instances,
+use crate::v1alpha1::{
+    MysqlCluster,
+    mysql_cluster::instances::status::{InstanceStatus, ProblemStatus, RolloutStatus},
 };
 
 /// ID of the part.

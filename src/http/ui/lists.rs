@@ -3,11 +3,11 @@
 use askama::Template;
 
 use super::{
-    Cluster, Page, PageData, Part, Search,
+    Page, PageData, Part, Search,
     cluster::{HistoryTable, Problem, entries, problems},
     text,
 };
-use crate::http::orchestrator::health::Node;
+use crate::http::{orchestrator::health::Node, ui::source::Cluster};
 
 /// Number of history entries per page.
 const PAST_MAX: usize = 200;

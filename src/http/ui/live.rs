@@ -28,7 +28,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Cluster, Clusters, Page, PageData, Route, Search, Shared, Source, overview};
+use super::{Clusters, Page, PageData, Route, Search, Shared, overview};
+use crate::http::ui::source::{Cluster, Source};
 
 /// Interval between live updates.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(500);

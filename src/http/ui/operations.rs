@@ -3,7 +3,6 @@
 use serde::{Deserialize, Deserializer, de::Error};
 
 use crate::{
-    api::mysql_operation::OperationAction as Action,
     core::{
         model::{
             observation::{Channel, Receiver},
@@ -11,6 +10,7 @@ use crate::{
         },
         report::status::Role,
     },
+    v1alpha1::mysql_operation::OperationAction as Action,
 };
 
 /// A `MysqlOperation` action as the web page offers it in a server's menu.

@@ -1,17 +1,15 @@
 //! The overview page: a searchable list of all clusters, most urgent first.
 
 use askama::Template;
+use baton_client::render::{cluster::condition, instances};
 use jiff::Timestamp;
 
 use super::{
-    Cluster, Page, PageData, Part,
+    Page, PageData, Part,
     state::{Level, State},
     text,
 };
-use crate::{
-    engine::cluster_state::ClusterState,
-    render::{cluster::condition, instances},
-};
+use crate::{engine::cluster_state::ClusterState, http::ui::source::Cluster};
 
 #[derive(Template)]
 #[template(path = "summary.html")]

@@ -3,18 +3,19 @@
 use std::time::Duration;
 
 use askama::Template;
+use baton_client::render::{
+    cluster::{condition, verdict},
+    operation::wanted,
+    pods::PodNames,
+};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Cluster, Shared,
+    Shared,
     form::{ActionForm, PageAction},
     text::to_html,
 };
 use crate::{
-    api::{
-        MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, mysql_cluster::ServerStatus,
-        mysql_switchover::CheckStatus,
-    },
     core::{
         diagnose::analysis::analyse,
         failover::request::{Answer, Request, answer},
@@ -22,10 +23,10 @@ use crate::{
         model::id::ServerAddr,
     },
     engine::cluster_state::ClusterState,
-    render::{
-        cluster::{condition, verdict},
-        operation::wanted,
-        pods::PodNames,
+    http::ui::source::Cluster,
+    v1alpha1::{
+        MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, mysql_cluster::ServerStatus,
+        mysql_switchover::CheckStatus,
     },
 };
 

@@ -2,18 +2,22 @@
 //! results.
 
 use askama::Template;
-use jiff::Timestamp;
-
-use super::{Cluster, Page, Part, text};
-use crate::{
-    api::{
-        MysqlFailover,
-        mysql_failover::status::{CandidateStatus, CandidateVerdict, HookOutcome, HookStatus},
-    },
+use baton_client::{
+    records,
     render::{
         history::{Kind, TimelineEntry, timeline_entries},
         pods::PodNames,
         record, times,
+    },
+};
+use jiff::Timestamp;
+
+use super::{Page, Part, text};
+use crate::{
+    http::ui::source::Cluster,
+    v1alpha1::{
+        MysqlFailover,
+        mysql_failover::status::{CandidateStatus, CandidateVerdict, HookOutcome, HookStatus},
     },
 };
 
@@ -98,7 +102,8 @@ impl Candidates<'_> {
 }
 
 pub(super) fn page(cluster: &Cluster, name: &str, now: Timestamp) -> Option<Page> {
-    let found = cluster.records.iter().find(|found| found.metadata.name.as_deref() == Some(name))?;
+    let found = records::find(cluster.records.iter(), name)?;
+    let name = found.metadata.name.as_deref()?;
     let status = found.status.clone().unwrap_or_default();
     let pods = &cluster.pod_names().for_record(found);
     let head = Head {

@@ -1,9 +1,11 @@
 //! Redirects from the URLs of orchestrator's web interface to the equivalent pages, so that bookmarks and links in old
 //! notifications keep working. orchestrator's agent pages have no equivalent.
 
+use baton_client::records;
+use kube::ResourceExt;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use super::{Cluster, Search, Shared, up};
+use super::{Search, Shared, up};
 use crate::{core::model::id::ClusterKey, http::orchestrator::names::find};
 
 /// Characters to percent-encode in a query string.
@@ -55,7 +57,9 @@ async fn history(shared: &Shared, name: &str) -> String {
 /// Returns the URL of the recovery with the API name `uid`, or of the history page if there is no such recovery.
 async fn recovery(shared: &Shared, uid: &str) -> String {
     let clusters = shared.source.all().await;
-    let has = |cluster: &&Cluster| cluster.records.iter().any(|record| record.metadata.name.as_deref() == Some(uid));
-    let key = clusters.iter().find(has).map(|cluster| &cluster.key);
-    key.map_or_else(|| "history".to_owned(), |key| format!("clusters/{}/{}/recoveries/{uid}", key.namespace, key.name))
+    let Some(record) = records::find(clusters.iter().flat_map(|cluster| cluster.records.iter()), uid) else {
+        return "history".to_owned();
+    };
+    let namespace = record.namespace().unwrap_or_default();
+    format!("clusters/{namespace}/{}/recoveries/{}", record.spec.cluster_name, record.name_any())
 }

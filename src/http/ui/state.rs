@@ -1,20 +1,20 @@
 //! The status summary of a cluster: its main problem, when that began, and what Baton is doing about it.
 
+use baton_client::render::{
+    cluster::{condition, triggers_failover, verdict, worst},
+    instances,
+    pods::PodNames,
+    record,
+};
 use jiff::Timestamp;
 
-use super::Cluster;
 use crate::{
-    api::{MysqlFailover, mysql_cluster::AnalysisStatus, mysql_failover::LostRole},
     core::{
         diagnose::analysis::code::{Code, Severity},
         report::reason::Reason,
     },
-    render::{
-        cluster::{condition, triggers_failover, verdict, worst},
-        instances,
-        pods::PodNames,
-        record,
-    },
+    http::ui::source::Cluster,
+    v1alpha1::{MysqlFailover, mysql_cluster::AnalysisStatus, mysql_failover::LostRole},
 };
 
 /// Urgency of a cluster's state, most urgent first.

@@ -1,6 +1,7 @@
 //! Formatting helpers that all pages share.
 
 use askama::Template;
+use baton_client::render::times;
 use jiff::Timestamp;
 
 use crate::{
@@ -12,7 +13,6 @@ use crate::{
         report::live::Live,
     },
     engine::cluster_state::ClusterState,
-    render::times,
 };
 
 /// Template that renders the spans between backticks as `<code>`.

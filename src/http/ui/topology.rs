@@ -3,16 +3,17 @@
 mod layout;
 
 use askama::Template;
+use baton_client::render::{instances, pods::PodNames, tree};
 
 use self::layout::{Place, Shape};
-use super::{Cluster, Part, text::Numbers};
+use super::{Part, text::Numbers};
 use crate::{
-    api::{
+    core::report::live::{Acks, Live},
+    http::ui::source::Cluster,
+    v1alpha1::{
         MysqlClusterStatus,
         mysql_cluster::instances::status::{InstanceStatus, Membership},
     },
-    core::report::live::{Acks, Live},
-    render::{instances, pods::PodNames, tree},
 };
 
 /// ID of the part.

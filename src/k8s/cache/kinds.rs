@@ -14,7 +14,7 @@ use super::{
     Trim, metadata,
     shape::{self, Shape},
 };
-use crate::api::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover};
+use crate::v1alpha1::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover};
 
 /// Maximum size of the spec of a `MysqlCluster`, and of the template of a `MysqlFleet`, in bytes of JSON.
 const SPEC_MAX: usize = 256 * 1024;

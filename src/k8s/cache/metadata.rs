@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::core::ObjectMeta;
 use serde_json::{Map, Value};
 
-use crate::{api::FINALIZER_RECOVERY, k8s::restored::LABEL_RESTORE};
+use crate::{k8s::restored::LABEL_RESTORE, v1alpha1::FINALIZER_RECOVERY};
 
 /// Key prefixes of the labels and annotations that the operator reads: its own, and the marks of GitOps tools.
 const PREFIXES: [&str; 4] =

@@ -4,13 +4,16 @@
 use kube::{Resource, core::DeserializeGuard};
 
 use super::{Trim, metadata};
-use crate::api::{MysqlBackup, MysqlBackupSchedule, MysqlDatabase, MysqlDatabaseStatus, MysqlUser, MysqlUserStatus};
+use crate::v1alpha1::{
+    MysqlBackup, MysqlBackupSchedule, MysqlDatabase, MysqlDatabaseStatus, MysqlUser, MysqlUserStatus,
+};
 
 impl Trim for DeserializeGuard<MysqlUser> {
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
         let Ok(user) = &mut self.0 else { return };
         user.spec.grants = Vec::new();
+        user.spec.copy_secret_to = Vec::new();
         user.status = user.status.take().map(|all| MysqlUserStatus { origin: all.origin, ..Default::default() });
     }
 }

@@ -53,7 +53,7 @@ mod tests {
     };
 
     use super::super::Trimmed;
-    use crate::api::MysqlRegistration;
+    use crate::v1alpha1::MysqlRegistration;
 
     type Guard = DeserializeGuard<MysqlRegistration>;
 

@@ -6,13 +6,13 @@ use serde_json::{Map, Value, json};
 
 use super::*;
 use crate::{
-    api::{FINALIZER_RECOVERY, MysqlCluster, MysqlFailover, MysqlFleet, MysqlRegistration},
     controllers::{
         cluster::dereference::{Places, servers_of},
         failover::records::finalizer,
     },
     k8s::{deadline::CALL, stored_cluster::StoredCluster},
     testing::api_server::ApiServer,
+    v1alpha1::{FINALIZER_RECOVERY, MysqlCluster, MysqlFailover, MysqlFleet, MysqlRegistration},
 };
 
 fn trimmed<K: Trim>(object: Value) -> K {
@@ -115,7 +115,7 @@ fn untyped(schema: &Value, path: &str, found: &mut Vec<String>) {
 #[test]
 fn no_field_without_a_schema_is_kept_as_a_tree() {
     let mut found = Vec::new();
-    for crd in crate::api::crds::definitions().unwrap() {
+    for crd in crate::v1alpha1::crds::definitions().unwrap() {
         untyped(&json!(crd.spec.versions[0].schema)["openAPIV3Schema"], &crd.spec.names.kind, &mut found);
     }
     assert_eq!(found, ["MysqlCluster.spec.instances.config.*", "MysqlFleet.spec.template"], "add the field to `shape`");

@@ -99,3 +99,21 @@ fn only_terminal_phases_have_an_outcome() {
     let outcomes = outcomes.map(|phase| RecoveryOutcome::of(phase).map(RecoveryOutcome::label));
     assert_eq!(outcomes, [None, None, Some("succeeded"), Some("failed"), Some("refused")]);
 }
+
+thread_local! {
+    /// The name and labels of each registered metric. The registry shows only the metrics that have a series.
+    static LABELS: std::cell::RefCell<Vec<String>> = const { std::cell::RefCell::new(Vec::new()) };
+}
+
+pub(super) fn note_labels(metric: &impl Collector) {
+    let lines = metric.desc().into_iter().map(|it| format!("{}{{{}}}", it.fq_name, it.variable_labels.join(",")));
+    LABELS.with_borrow_mut(|all| all.extend(lines));
+}
+
+#[test]
+fn released_metrics_keep_their_labels() {
+    Metrics::new("1.2.3").unwrap();
+    let (now, released) = (LABELS.take(), include_str!("../../../tests/released/fe3853c/metric-labels.txt"));
+    assert_eq!(released.lines().count(), 50);
+    assert_eq!(Vec::from_iter(released.lines().filter(|line| !now.iter().any(|it| it == line))), [""; 0]);
+}

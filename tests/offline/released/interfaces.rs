@@ -1,8 +1,8 @@
-//! Checks that the released flags, chart values, routes and metrics still exist, with the same defaults.
+//! Checks that the released flags, chart values, routes, metrics, hook variables and reasons still exist, with the same defaults.
 
-use std::fs;
+use std::{collections::BTreeSet, fs};
 
-use baton::{cli::Cli, http::openapi};
+use baton::{cli::Cli, core::failover::hook::variables, http::openapi};
 use clap::CommandFactory;
 use serde_json::{Value, json};
 
@@ -70,4 +70,22 @@ fn released_metrics_are_exported() {
         let missing: Vec<_> = names.lines().filter(|name| !source.contains(&format!("\"{name}\""))).collect();
         assert_eq!(missing, [""; 0]);
     }
+}
+
+#[test]
+fn released_hook_variables_are_set() {
+    let names = read("fe3853c", "hook-variables.txt");
+    assert_eq!(names.lines().count(), 45);
+    assert_eq!(Vec::from_iter(names.lines().filter(|name| !variables::NAMES.contains(name))), [""; 0]);
+}
+
+/// A reason is a string in the code, or the name of an enum's variant.
+#[test]
+fn released_reasons_are_in_the_code() {
+    let (code, reasons) = (crate::architecture::product(), read("fe3853c", "reasons.txt"));
+    let word = regex::Regex::new(r#"(?m)"([A-Z][[:word:]]+)"|^ +([A-Z][[:word:]]+)(?:[,(:]| [{=])"#).unwrap();
+    let found: BTreeSet<_> =
+        code.iter().flat_map(|(_, text)| word.captures_iter(text)).map(|it| it.extract::<1>().1[0]).collect();
+    assert!(reasons.lines().count() > 150);
+    assert_eq!(Vec::from_iter(reasons.lines().filter(|reason| !found.contains(reason))), [""; 0]);
 }

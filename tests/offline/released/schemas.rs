@@ -88,7 +88,11 @@ fn add_stored_defaults(schema: &mut Value, spec: &Value) {
 fn released_definitions_are_only_extended() {
     const SCHEMA: &str = "/versions/0/schema/openAPIV3Schema";
     // A schema has the defaults that all clusters of its release share. The first release had no instances.
-    for (release, kinds, spec) in [("6b150e1", 6, json!({})), ("0b8b100", 10, json!({ "instances": {} }))] {
+    for (release, kinds, spec) in [
+        ("6b150e1", 6, json!({})),
+        ("0b8b100", 10, json!({ "instances": {} })),
+        ("fe3853c", 10, json!({ "instances": {} })),
+    ] {
         let released = read_lines(release, "crds.jsonl");
         assert_eq!(released.len(), kinds);
         for then in released {

@@ -3,7 +3,7 @@
 use std::{process::Command, time::Duration};
 
 use baton::{
-    api,
+    api::{self as frozen, v1alpha1 as api},
     jobs::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
@@ -44,15 +44,17 @@ fn assert_kept(path: &str, stored: &Value, read: &Value) {
     }
 }
 
-fn stored_objects(release: &str) -> Vec<Value> {
-    let list: Value = serde_saphyr::from_str(&read(release, "objects.yaml")).unwrap();
+fn stored_objects(release: &str, file: &str) -> Vec<Value> {
+    let list: Value = serde_saphyr::from_str(&read(release, file)).unwrap();
     items(&list["items"]).iter().filter(|object| object["apiVersion"] == "mysql.baton.dev/v1alpha1").cloned().collect()
 }
 
 #[test]
 fn released_resources_are_read_whole() {
-    let objects = [RELEASES.map(stored_objects).concat(), read_lines("6b150e1", "more-objects.jsonl")].concat();
-    assert_eq!(objects.len(), 27);
+    let of_each = RELEASES.map(|release| stored_objects(release, "objects.yaml")).concat();
+    let with_source = ["import.yaml", "standby.yaml"].map(|file| stored_objects("fe3853c", file)).concat();
+    let objects = [of_each, with_source, read_lines("6b150e1", "more-objects.jsonl")].concat();
+    assert_eq!(objects.len(), 43);
     for object in &objects {
         assert_eq!(crate::schema::broken(object, None), [""; 0], "{object}");
         let kind = object["kind"].as_str().unwrap();
@@ -70,6 +72,34 @@ fn released_resources_are_read_whole() {
         };
         assert_kept(kind, object, &read);
     }
+}
+
+#[test]
+fn frozen_structs_keep_the_fields_of_their_release() {
+    let mut kinds = std::collections::BTreeSet::new();
+    for object in &stored_objects("0b8b100", "objects.yaml") {
+        let kind = object["kind"].as_str().unwrap();
+        let read = match kind {
+            "MysqlBackup" => rewritten::<frozen::MysqlBackup>(object),
+            "MysqlCluster" => rewritten::<frozen::MysqlCluster>(object),
+            "MysqlUser" => rewritten::<frozen::MysqlUser>(object),
+            _ => continue,
+        };
+        assert_kept(kind, object, &read);
+        kinds.insert(kind.to_owned());
+    }
+    assert_eq!(kinds.len(), 3);
+}
+
+#[test]
+fn released_repository_without_encryption_is_listed_and_searched() {
+    let folder = path("fe3853c", "repository");
+    let printed = |command| {
+        run(env!("CARGO_BIN_EXE_baton"), &["repository", command, "--url", folder.to_str().unwrap()]).unwrap()
+    };
+    let (list, drops) = (printed("list"), printed("find-drop"));
+    assert!(list.contains("20270101T183636Z-923e3c43"), "{list}");
+    assert!(drops.starts_with("830c1329-0611-11f2-97f1-a632e1594a75:7967 "), "{drops}");
 }
 
 #[test]

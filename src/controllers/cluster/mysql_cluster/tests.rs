@@ -5,8 +5,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::{super::validate::Desired, *};
-use crate::testing::api_server::{ApiServer, Fault, Verb};
+use super::*;
+use crate::{
+    controllers::cluster::validation::Desired,
+    testing::api_server::{ApiServer, Fault, Verb},
+};
 
 mod pods;
 
@@ -105,11 +108,12 @@ async fn cluster_creation_update_and_deletion_are_each_reported_once() {
     fixture.assert_no_change().await;
     put_cluster(&server, "shop", 1, &servers("db-2"));
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-2:3306"]);
-    let hosts = |known: &Known| known.values().map(|object| object.spec.servers[0].host.clone()).collect::<Vec<_>>();
-    assert_eq!(hosts(&fixture.controller.known().borrow()), ["db-2"], "`known` has the latest version");
+    let hosts =
+        |known: &model::Known| known.values().map(|object| object.spec.servers[0].host.clone()).collect::<Vec<_>>();
+    assert_eq!(hosts(&fixture.controller.clusters().borrow()), ["db-2"], "`known` has the latest version");
     server.remove("mysqlclusters", "default", "shop");
     assert!(matches!(fixture.next().await.what, Change::Gone));
-    assert!(fixture.controller.known().borrow().is_empty());
+    assert!(fixture.controller.clusters().borrow().is_empty());
     put_cluster(&server, "shop", 1, &servers("db-3"));
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-3:3306"]);
     assert_eq!(server.writes().len(), 0, "the controller never writes");

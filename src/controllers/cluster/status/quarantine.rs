@@ -2,12 +2,12 @@
 
 use super::{Exported, Progress, StatusInput};
 use crate::{
-    api::mysql_cluster::{AcknowledgedStatus, ExportState, ExportStatus, ExtraStatus, QuarantineStatus},
     controllers::failover::records::rebuild::must_keep_entry,
     core::{
         model::{gtid::GtidSet, id::ServerAddr},
         report::status::{Acknowledged, ClusterView, Quarantined},
     },
+    v1alpha1::mysql_cluster::{AcknowledgedStatus, ExportState, ExportStatus, ExtraStatus, QuarantineStatus},
 };
 
 /// Maximum number of entries in `status.quarantined`.
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn rebuild_state_is_preserved_and_a_started_rebuild_keeps_its_entry() {
-        use crate::api::mysql_cluster::{RebuildState, RebuildStatus};
+        use crate::v1alpha1::mysql_cluster::{RebuildState, RebuildStatus};
         let found = || with(vec![one(Acknowledged::Impossible, "3e11fa47-71ca-11e1-9e33-c80aa9429562:1")]);
         let began = |state, began| {
             let mut entry = render(&everything(), &found(), &[]).remove(0);

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    api::mysql_cluster::{EventReference, WorkloadStatus},
     core::model::{
         id::Epoch,
         observation::{EventName, Events},
         snapshot::workload::Recorded,
     },
+    v1alpha1::mysql_cluster::{EventReference, WorkloadStatus},
 };
 
 pub(super) fn render(recorded: &Recorded) -> WorkloadStatus {

@@ -5,9 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::sleep;
 
-use crate::{
-    controllers::cluster::registry::ClusterRegistry, core::model::id::ClusterKey, telemetry::metrics::Metrics,
-};
+use crate::{controllers::shared::registry::ClusterRegistry, core::model::id::ClusterKey, telemetry::metrics::Metrics};
 
 /// Update interval of the metric. Prometheus usually scrapes less often than this.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -39,7 +37,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::{cluster::registry::ClusterHandle, model::resources::ClusterResources, tasks::spawn},
+        controllers::{model::resources::ClusterResources, shared::registry::ClusterHandle, tasks::spawn},
         engine::{
             cluster_state::{ClusterState, StateRequest},
             facts::History,

@@ -7,11 +7,8 @@ use tokio::sync::watch;
 use super::{ClusterResources, ROUND};
 use crate::{
     controllers::{
-        cluster::{
-            change::Refusal,
-            ownership::{Footprint, Observed, Owners, Ownership},
-            status::Problem,
-        },
+        cluster::{change::Refusal, status::Problem},
+        shared::ownership::{Footprint, Observed, Owners, Ownership},
         tasks::next_round,
     },
     core::{model::id::ClusterKey, report::status::ClusterView},

@@ -3,6 +3,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
+use baton_client::records::history::summary;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -14,18 +15,15 @@ use super::{
 use crate::{
     controllers::{
         cluster::{
-            ownership::Ownership,
             status::{Exported, Problem, Progress, StatusInput},
             status_writer::StatusWriter,
         },
-        failover::{
-            garbage_collection::GarbageCollector, orphans, records::history::summary, switchovers::Switchovers,
-        },
+        failover::{garbage_collection::GarbageCollector, orphans, switchovers::Switchovers},
         instances::members::STOPPED,
         model::resources::Objects,
         quarantine::exports::Exports,
         routing::services::Routing,
-        shared::Shared,
+        shared::{Shared, ownership::Ownership},
         tasks::{Task, send_if_changed, spawn},
     },
     core::{

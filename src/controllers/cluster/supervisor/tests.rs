@@ -15,7 +15,7 @@ use crate::{
             mysql_cluster::{Controller, Scope},
             status::{self, Problem},
             supervisors::{dispatch, supervise},
-            validate::tests::desired,
+            validation::tests::desired,
         },
         model::connect::session_options,
     },
@@ -31,7 +31,7 @@ use crate::{
 };
 
 /// Returns a spec with one server, at an address where nothing listens.
-async fn unreachable_spec() -> Arc<validate::Desired> {
+async fn unreachable_spec() -> Arc<validation::Desired> {
     Arc::new(desired(json!({ "servers": [{ "host": "127.0.0.1", "port": 1 }] })).await.unwrap())
 }
 
@@ -55,7 +55,7 @@ async fn endpoint_is_terminating_while_the_primary_pod_is_being_deleted() {
     let shared = Shared { client: server.client(), ..shared() };
     let spec = json!({ "servers": [{ "host": "10.0.0.1" }], "routing": { "primaryService": "shop" } });
     let (stays, primary) = (desired(spec).await.unwrap(), "10.0.0.1:3306".parse::<ServerAddr>().unwrap());
-    let leaves = validate::Desired { leaving: [(primary.clone(), "uid".to_owned())].into(), ..stays.clone() };
+    let leaves = validation::Desired { leaving: [(primary.clone(), "uid".to_owned())].into(), ..stays.clone() };
     let terminating = async |engine: &Engine| {
         let routing = engine.routing.borrow().clone().unwrap();
         routing.publish(Some(&primary)).await.unwrap();
@@ -105,7 +105,7 @@ async fn lists_omit_a_cluster_only_if_it_is_rejected_and_unmanaged() {
         let (cluster_name, changes) = ("shop".to_owned(), Vec::new());
         Change::Invalid(Refusal { generation: None, cluster_name, problem, stop: false, changes })
     };
-    let served = || Change::Desired(Box::new(validate::Desired::clone(&spec)));
+    let served = || Change::Desired(Box::new(validation::Desired::clone(&spec)));
     for (updates, without) in [
         (vec![refused("InvalidSpec")], true),
         (vec![refused("ApiUnavailable")], false),

@@ -5,7 +5,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::{api::FINALIZER_RECOVERY, testing::api_server::ApiServer};
+use crate::{testing::api_server::ApiServer, v1alpha1::FINALIZER_RECOVERY};
 
 fn meta(name: &str, protected: bool, deleted: bool) -> Value {
     let finalizers: Vec<_> = ["example.com/other"].into_iter().chain(protected.then_some(FINALIZER_RECOVERY)).collect();

@@ -1,21 +1,18 @@
 //! Creates the `MysqlFailover` of a recovery that the operator starts by itself.
 
+use baton_client::records::translate::{cause_of, role_of};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{ResourceExt, api::Resource};
 
-use super::{
-    Records, first_start, params,
-    translate::{cause_of, role_of},
-    unavailable,
-};
+use super::{Records, first_start, params, unavailable};
 use crate::{
-    api::{
-        FINALIZER_RECOVERY, LABEL_CLUSTER, LABEL_FIRST_START, MysqlFailover, MysqlFailoverSpec,
-        mysql_failover::LostRole,
-    },
     core::{failover::recovery::Recovery, model::id::ClusterKey},
     engine::ports::JournalError,
     k8s::{apply::owned_by, deadline::within, stored_cluster::StoredCluster},
+    v1alpha1::{
+        FINALIZER_RECOVERY, LABEL_CLUSTER, LABEL_FIRST_START, MysqlFailover, MysqlFailoverSpec,
+        mysql_failover::LostRole,
+    },
 };
 
 impl Records {

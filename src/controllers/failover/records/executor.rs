@@ -6,31 +6,21 @@
 //! leader's wait, which counts from the last change that the leader saw. The leader then takes over only the exact
 //! version that did not change. So two executors never act at the same time.
 
+use baton_client::records::{
+    history::hold,
+    translate::{read_phase, recovery_of},
+};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
 
-use super::{
-    Records, WriteAccess, executed_by, superseded,
-    translate::{read_phase, recovery_of},
-    unavailable, update_error,
-};
+use super::{Records, WriteAccess, executed_by, superseded, unavailable, update_error};
 use crate::{
-    api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
-    core::{
-        election::LEASE_MS_MAX,
-        failover::recovery::{JobReservation, Recovery},
-    },
+    core::failover::recovery::{JobReservation, Recovery},
     engine::ports::JournalError,
     k8s::{deadline::within, status::update},
+    v1alpha1::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
 };
-
-/// Time that the leader waits for a Job to pick up a whole failover, in milliseconds. A pod takes a second or two to
-/// start.
-const START_MS: u64 = 10_000;
-/// Time that the leader waits for a Job to pick up a failover whose new primary is already writable, in milliseconds.
-/// It is shorter, because the Job has had time to start.
-const COMPLETE_MS: u64 = 5_000;
 
 /// State of a `MysqlFailover` record from the point of view of its failover Job.
 #[derive(Debug, Clone, PartialEq)]
@@ -65,26 +55,6 @@ pub fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationSta
         (None, Some(_)) if status.claim.is_some() => DelegationState::Over(executed),
         (None, Some(_)) => DelegationState::Waiting,
     }
-}
-
-/// Returns how long the leader must wait before it takes over an unfinished recovery that is handed to a Job or leased
-/// by one. Returns `None` if the leader need not wait.
-pub(super) fn hold(record: &MysqlFailover) -> Option<JobReservation> {
-    let status = record.status.as_ref()?;
-    let job = status.job.as_ref().filter(|job| job.message.is_none())?;
-    let (patience_ms, what) = match (&status.claim, &status.executor) {
-        (Some(claim), _) => {
-            (u64::from(claim.duration_seconds).saturating_mul(1000), "did not renew its executor lease")
-        }
-        (None, None) if status.phase.is_some_and(|phase| read_phase(phase).promoted()) => {
-            (COMPLETE_MS, "did not start the recovery")
-        }
-        (None, None) => (START_MS, "did not start the recovery"),
-        (None, Some(_)) => return None,
-    };
-    let patience_ms = patience_ms.min(LEASE_MS_MAX);
-    let version = record.resource_version().unwrap_or_default();
-    Some(JobReservation { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
 }
 
 /// Checks whether the recovery has already been handed to its Job, so that the status write that hands it over can be

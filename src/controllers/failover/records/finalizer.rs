@@ -18,13 +18,13 @@ use tokio::time::timeout;
 
 use super::Records;
 use crate::{
-    api::{FIELD_MANAGER, FINALIZER_RECOVERY, MysqlFailover},
     engine::recovery_limiter::RecoveryLimiter,
     k8s::{
         cache,
         deadline::{CallError, within},
         stored_cluster::StoredCluster,
     },
+    v1alpha1::{FIELD_MANAGER, FINALIZER_RECOVERY, MysqlFailover},
 };
 
 /// Longest time by which a slow patch of the `MysqlCluster` delays a recovery.

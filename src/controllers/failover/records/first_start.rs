@@ -4,9 +4,9 @@
 //! That recovery needs a record and an epoch like any other, but no client has lost anything.
 
 use crate::{
-    api::{MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
     core::failover::recovery::Recovery,
     k8s::stored_cluster::{StoredCluster, parse_spec},
+    v1alpha1::{MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
 };
 
 /// Checks whether `recovery` is the first start. The epoch cannot show that, because a restored cluster continues from

@@ -2,16 +2,17 @@
 //! write. Their results are written only after the recovery has finished, so that they cannot cause conflicts for the
 //! recovery's own writes.
 
-use super::{Records, translate::recovery_of, update_error};
+use baton_client::records::translate::{event_of, read_event, recovery_of};
+
+use super::{Records, update_error};
 use crate::{
-    api::{
-        MysqlFailover, MysqlFailoverStatus,
-        mysql_failover::status::{HookOutcome, HookStatus},
-    },
-    controllers::hooks::job::{event_of, read_event},
     core::failover::{hook::Run, recovery::Recovery},
     engine::ports::JournalError,
     k8s::{conditions::cut, jobs::Outcome, status::update},
+    v1alpha1::{
+        MysqlFailover, MysqlFailoverStatus,
+        mysql_failover::status::{HookOutcome, HookStatus},
+    },
 };
 
 /// Longest message of a hook run in the status, in bytes.

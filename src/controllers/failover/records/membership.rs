@@ -4,7 +4,9 @@
 //! Each write is a compare-and-swap against the value that the writer last saw, so a stale leader changes nothing.
 
 use super::Records;
-use crate::{api::mysql_cluster::SemiSyncStatus, core::model::membership::Membership, engine::ports::JournalError};
+use crate::{
+    core::model::membership::Membership, engine::ports::JournalError, v1alpha1::mysql_cluster::SemiSyncStatus,
+};
 
 impl Records {
     /// Updates the persisted set of semi-sync replicas from `from` to `to` by compare-and-swap. Succeeds without a

@@ -8,8 +8,8 @@ use std::{
 
 use super::Records;
 use crate::{
-    api::MysqlFailoverStatus,
     core::model::{id::ServerAddr, policy::ServerFacts},
+    v1alpha1::MysqlFailoverStatus,
 };
 
 /// The pod name of each server of a cluster, by address. Clones share their state.

@@ -10,10 +10,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Records;
 use crate::{
-    api::{
-        MysqlClusterStatus, mysql_cluster as wire,
-        mysql_cluster::{AcknowledgedStatus, ExportState, QuarantineStatus, RebuildState, RebuildStatus},
-    },
     core::{
         maintain::rebuild::{Rebuild, State},
         model::{
@@ -23,6 +19,10 @@ use crate::{
     },
     engine::ports::JournalError,
     k8s::stored_cluster::{StoredCluster, parse_spec},
+    v1alpha1::{
+        MysqlClusterStatus, mysql_cluster as wire,
+        mysql_cluster::{AcknowledgedStatus, ExportState, QuarantineStatus, RebuildState, RebuildStatus},
+    },
 };
 
 /// Description of the status write, for error messages.

@@ -6,13 +6,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::{Records, WriteAccess, epoch_swap, phase_conditions, superseded, update_error};
 use crate::{
-    api::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
     core::failover::recovery::{Phase, Recovery},
     engine::ports::JournalError,
     k8s::{
         conditions,
         status::{UpdateError, update},
     },
+    v1alpha1::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::FailoverPhase},
 };
 
 /// Longest reason of a refusal, in bytes.

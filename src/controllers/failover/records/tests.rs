@@ -10,16 +10,16 @@ mod relocations;
 mod requests;
 mod standby;
 
+use baton_client::records::{
+    history::{history, surplus},
+    translate::recovery_of,
+};
 use kube::api::DeleteParams;
 use serde_json::json;
 
-use super::{
-    history::{acknowledge, history, surplus},
-    translate::recovery_of,
-    *,
-};
+use super::*;
 use crate::{
-    controllers::failover::retention,
+    controllers::failover::{garbage_collection::acknowledge, retention},
     core::{
         failover::{
             hook::{Event, Run},

@@ -11,13 +11,6 @@ use super::{
     stored,
 };
 use crate::{
-    api::{
-        common::Truth,
-        mysql_cluster::{
-            instances::status::RolloutStatus,
-            standby::{STANDBY_READY, StandbyStatus},
-        },
-    },
     core::{
         model::gtid::GtidSet,
         standby::{
@@ -27,6 +20,13 @@ use crate::{
         },
     },
     k8s::conditions::DesiredCondition,
+    v1alpha1::{
+        common::Truth,
+        mysql_cluster::{
+            instances::status::RolloutStatus,
+            standby::{STANDBY_READY, StandbyStatus},
+        },
+    },
 };
 
 /// The values of `lagSeconds`. A longer lag is rounded up to whole days.
@@ -344,7 +344,7 @@ mod tests {
             },
             "status": { "standby": { "id": "1", "holder": "1", "term": 2, "phase": "Primary" }, "conditions": [condition] },
         });
-        let cluster = Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap();
+        let cluster = Cluster::new(serde_json::from_value(object).unwrap()).unwrap();
         let (mut state, mut status) = (writable_state(Vec::new()), cluster.status.standby.clone().unwrap());
         state.spec.stopped = true;
         let inputs = Inputs { cluster: &cluster, state: &state, view: None };

@@ -5,17 +5,14 @@ use kube::core::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::super::spec::Cluster;
-use crate::controllers::backups::repository;
+use crate::controllers::model::repository;
 
 /// Returns what [`prepare`] depends on, for the hash of the pod. An import needs none, because it cannot be added later,
 /// and its removal must not restart the servers.
 pub(in super::super) fn inputs(cluster: &Cluster) -> Option<Value> {
     let source = cluster.source.as_ref().filter(|source| !source.is_import())?;
     let (mut metadata, mut pod) = Default::default();
-    source
-        .repository()
-        .iter()
-        .for_each(|(it, _)| repository::add_access(&it.repository, false, &mut metadata, &mut pod));
+    source.repository().iter().for_each(|it| repository::add_access(&it.repository, false, &mut metadata, &mut pod));
     Some(json!(["standby", metadata.labels, pod.service_account_name, pod.volumes]))
 }
 
@@ -26,5 +23,5 @@ pub(in super::super) fn prepare(cluster: &Cluster, metadata: &mut ObjectMeta, po
         let variable = EnvVar { name: "BATON_HAS_SOURCE".to_owned(), value: Some("true".to_owned()), value_from: None };
         container.env.get_or_insert_default().push(variable);
     }
-    source.repository().iter().for_each(|(it, _)| repository::add_access(&it.repository, false, metadata, pod));
+    source.repository().iter().for_each(|it| repository::add_access(&it.repository, false, metadata, pod));
 }

@@ -2,17 +2,15 @@
 
 use serde_json::json;
 
-use super::{
-    super::{digest, steps::Executor},
-    facts::Inputs,
-};
+use super::{super::steps::Executor, facts::Inputs};
 use crate::{
-    api::mysql_cluster::standby::{ANNOTATION_RECOPY, Phase, StandbyStatus},
+    controllers::model::digest,
     core::{
         instances::protocol::{EXPORT, Export, ExportState},
         model::id::ServerAddr,
         standby::{report::Reason, side},
     },
+    v1alpha1::mysql_cluster::standby::{ANNOTATION_RECOPY, Phase, StandbyStatus},
 };
 
 /// The export of a diverged head.

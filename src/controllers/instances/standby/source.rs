@@ -5,19 +5,20 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use secrecy::ExposeSecret;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::Instant;
 
-use super::super::{digest, spec::Cluster, steps::Failure};
+use super::super::{spec::Cluster, steps::Failure};
 use crate::{
-    api::mysql_cluster::{
-        instances::names::ADMINISTRATOR,
-        standby::{Import, Role, SourceAdditions, SourceRepository, SourceServer, Standby},
+    backup::{
+        standby as message,
+        standby::{Archive, Order},
     },
-    backup::standby::{self as message, Archive, Order},
     controllers::{
-        backups::{history_id, repository},
+        model::{
+            digest,
+            repository::{self, history_id},
+        },
         shared::Shared,
     },
     core::{
@@ -26,6 +27,13 @@ use crate::{
         standby::side::{Phase, Side},
     },
     k8s::secrets::{SecretError, fetch},
+    v1alpha1::{
+        MysqlClusterSpec,
+        mysql_cluster::{
+            instances::names::ADMINISTRATOR,
+            standby::{Import, Role, SourceRepository, SourceServer, Standby},
+        },
+    },
 };
 
 /// Interval at which the Secrets are read again.
@@ -42,17 +50,13 @@ const SECRET_MAX: usize = 256 * 1024;
 /// The source in a spec.
 #[derive(Debug, Clone)]
 pub(in super::super) enum Source {
-    /// `spec.standby`, and its repository as JSON.
-    Standby(Box<Standby>, Value),
-    Import(Import),
+    Standby(Box<Standby>),
+    Import(Box<Import>),
 }
 
 impl Source {
-    /// Parses a cluster's spec.
-    pub(in super::super) fn of(spec: &Value) -> Result<Option<Self>, serde_json::Error> {
-        let SourceAdditions { standby, import } = SourceAdditions::deserialize(spec)?;
-        let standby = standby.map(|it| Self::Standby(Box::new(it), spec["standby"]["repository"].clone()));
-        Ok(standby.or(import.map(Self::Import)))
+    pub(in super::super) fn of(spec: &MysqlClusterSpec) -> Option<Self> {
+        spec.standby.clone().map(Self::Standby).or(spec.import.clone().map(Self::Import))
     }
 
     pub(super) fn is_import(&self) -> bool {
@@ -61,7 +65,7 @@ impl Source {
 
     pub(super) fn wants_primary(&self, phase: Phase) -> bool {
         match self {
-            Self::Standby(spec, _) => spec.role == Role::Primary,
+            Self::Standby(spec) => spec.role == Role::Primary,
             Self::Import(spec) => spec.promote || phase == Phase::Primary,
         }
     }
@@ -69,26 +73,26 @@ impl Source {
     /// Returns the term in which `side` may promote itself. The source of an import holds no term.
     pub(super) fn accepted_loss(&self, side: &Side) -> Option<u64> {
         match self {
-            Self::Standby(spec, _) => spec.accept_data_loss,
+            Self::Standby(spec) => spec.accept_data_loss,
             Self::Import(_) => Some(side.term.number),
         }
     }
 
     pub(super) fn max_lag_s(&self) -> u64 {
         let lag = match self {
-            Self::Standby(spec, _) => spec.max_lag,
+            Self::Standby(spec) => spec.max_lag,
             Self::Import(spec) => spec.max_lag,
         };
         lag.map_or(MAX_LAG_MS, |lag| lag.as_ms()) / 1000
     }
 
-    pub(super) fn repository(&self) -> Option<(&SourceRepository, &Value)> {
-        if let Self::Standby(spec, stored) = self { Some((spec.repository.as_ref()?, stored)) } else { None }
+    pub(super) fn repository(&self) -> Option<&SourceRepository> {
+        if let Self::Standby(spec) = self { spec.repository.as_ref() } else { None }
     }
 
     fn server(&self) -> Option<&SourceServer> {
         match self {
-            Self::Standby(spec, _) => spec.server.as_ref(),
+            Self::Standby(spec) => spec.server.as_ref(),
             Self::Import(spec) => Some(&spec.server),
         }
     }
@@ -145,8 +149,8 @@ impl Cache {
         }
         let secrets = Api::namespaced(shared.low_priority_client.clone(), &cluster.key.namespace);
         let mut routes = Routes::default();
-        if let Some((spec, stored)) = cluster.source.as_ref().and_then(Source::repository) {
-            let settings = noting(repository::settings(&secrets, &spec.repository, stored).await, &mut routes.problem)?;
+        if let Some(spec) = cluster.source.as_ref().and_then(Source::repository) {
+            let settings = noting(repository::settings(&secrets, &spec.repository).await, &mut routes.problem)?;
             let (history, own_history) = (spec.history.clone(), history_id(&cluster.object));
             routes.repository = settings.map(|settings| Archive { settings, history, own_history });
         }
@@ -156,7 +160,9 @@ impl Cache {
                 login => routes.server = login.and_then(Result::ok),
             }
         }
-        if let Some(Source::Import(Import { skip_gtids: Some(text), .. })) = &cluster.source {
+        if let Some(Source::Import(import)) = &cluster.source
+            && let Some(text) = &import.skip_gtids
+        {
             match text.parse() {
                 Ok(gtids) => routes.skip_gtids = gtids,
                 Err(error) => routes.problem = Some(format!("spec.import.skipGtids is invalid: {error}")),

@@ -2,10 +2,6 @@
 
 use super::super::{engine_view::EngineView, spec::Cluster};
 use crate::{
-    api::{
-        MysqlClusterStatus,
-        mysql_cluster::standby::{self as wire, ANNOTATION_RECOPY, StandbyStatus},
-    },
     core::{
         instances::role::Role,
         standby::{
@@ -13,12 +9,14 @@ use crate::{
             topology::Mode,
         },
     },
+    v1alpha1::{
+        MysqlClusterStatus,
+        mysql_cluster::{
+            standby as wire,
+            standby::{ANNOTATION_RECOPY, StandbyStatus},
+        },
+    },
 };
-
-/// Checks whether no recovery may make a server writable.
-pub(crate) fn is_read_only(status: &StandbyStatus) -> bool {
-    matches!(status.phase, wire::Phase::Copying | wire::Phase::Standby | wire::Phase::Promoting)
-}
 
 /// Returns the effect of the status on the engine.
 pub(crate) fn mode(cluster: &MysqlClusterStatus) -> Option<Mode> {
@@ -114,7 +112,7 @@ mod tests {
             },
             "status": { "standby": phase.map(|phase| json!({ "id": "1", "term": 1, "phase": phase })) },
         });
-        role(&Cluster::new(serde_json::from_value(object.clone()).unwrap(), &object["spec"]).unwrap(), None)
+        role(&Cluster::new(serde_json::from_value(object).unwrap()).unwrap(), None)
     }
 
     #[test]

@@ -16,12 +16,12 @@ use kube::ResourceExt;
 
 use super::{ServiceConfig, ServiceRole};
 use crate::{
-    api::{GROUP, LABEL_CLUSTER, LABEL_ROLE},
     core::model::id::{ClusterKey, ServerAddr},
     k8s::{
         apply::owned_by,
         restored::{LABEL_EXCLUDE, is_orphan},
     },
+    v1alpha1::{GROUP, LABEL_CLUSTER, LABEL_ROLE},
 };
 
 /// Port name in the Service and in its slices. Kubernetes matches the ports by this name.

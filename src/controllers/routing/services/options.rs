@@ -9,12 +9,12 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::{
-    api::mysql_cluster::routing::ServiceOptions,
-    controllers::instances::digest,
+    controllers::model::digest,
     k8s::{
         apply::includes,
         deadline::{CallError, call},
     },
+    v1alpha1::mysql_cluster::routing::ServiceOptions,
 };
 
 const FIELD_MANAGER: &str = "baton-service-options";

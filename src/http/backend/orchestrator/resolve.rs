@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::ApiBackend;
 use crate::{
-    controllers::cluster::validate::{cluster_name, listed_addresses},
+    controllers::cluster::validation::{cluster_name, listed_addresses},
     core::{
         model::id::{ClusterKey, ServerAddr},
         report::reason::Reason,

@@ -11,12 +11,13 @@ use tower::ServiceExt;
 
 use super::*;
 use crate::{
-    api::MysqlRegistrationSpec,
-    controllers::cluster::{
-        change::Refusal,
-        registry::CACHE_AGE_MAX_MS,
-        status::{Problem, tests::view},
-        validate::tests::desired,
+    controllers::{
+        cluster::{
+            change::Refusal,
+            status::{Problem, tests::view},
+            validation::tests::desired,
+        },
+        shared::registry::CACHE_AGE_MAX_MS,
     },
     core::{
         model::{snapshot::Snapshot, time::Mono},
@@ -31,6 +32,7 @@ use crate::{
         api_server::ApiServer,
         snapshot::{self, policy},
     },
+    v1alpha1::MysqlRegistrationSpec,
 };
 
 const REJECTED: &str =

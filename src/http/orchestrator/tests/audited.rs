@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::api::MysqlSwitchoverSpec;
+use crate::v1alpha1::MysqlSwitchoverSpec;
 
 /// Builds the cluster `shop` with one removable registration of each kind and an unacknowledged recovery.
 fn registered() -> Arc<FakeBackend> {

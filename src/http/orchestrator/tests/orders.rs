@@ -242,11 +242,14 @@ async fn recoveries_are_derived_from_failover_records() {
         "audit-recovery/alias/shop/0",
         "audit-recovery/id/1853070351733009",
         "audit-recovery/uid/shop-7",
+        "audit-recovery/uid/shop-epoch-7",
     ] {
         assert_eq!(get(&format!("/api/{path}")).await.1, all, "{path}");
     }
     assert_eq!(get("/api/audit-recovery/1").await.1, json!([]), "there is one page");
     let (_, steps) = get("/api/audit-recovery-steps/shop-7").await;
+    assert_eq!(get("/api/audit-recovery-steps/shop-epoch-7").await.1, steps);
+    assert_eq!(get("/api/ack-recovery/uid/shop-epoch-7?comment=seen").await.0, 200);
     assert_eq!((&steps[0]["AuditAt"], &steps[0]["Id"]), (&json!("2026-01-01 00:00:01"), &json!(1)));
 }
 
@@ -319,6 +322,7 @@ async fn list_calls_fail_while_a_cluster_is_unresponsive() {
         "audit-recovery/alias/shop/1",
         "audit-recovery/id/1853070351733009",
         "audit-recovery/uid/shop-7",
+        "audit-recovery/uid/shop-epoch-7",
         "audit-recovery-steps/shop-7",
         "untag/db-1/3306?tag=a",
         "tagged/db-1/3306?tag=a",

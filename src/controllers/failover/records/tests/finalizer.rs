@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::*;
-use crate::{api::FINALIZER_RECOVERY, core::model::time::Mono};
+use crate::{core::model::time::Mono, v1alpha1::FINALIZER_RECOVERY};
 
 fn records(server: &ApiServer) -> Records {
     super::records(server).with_finalizers(RecoveryLimiter::default())

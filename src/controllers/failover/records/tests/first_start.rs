@@ -1,7 +1,8 @@
 //! Tests that the first start of a cluster is not reported as an outage.
 
+use baton_client::records::history::summary;
+
 use super::*;
-use crate::controllers::failover::records::history::summary;
 
 fn reopening(epoch: u64, executor: &str) -> Recovery {
     let cause = Cause { analysis: "NoWritablePrimary".to_owned(), server: addr("db-1:3306"), reason: String::new() };

@@ -1,17 +1,19 @@
 //! Tests the names of records, and the pod names in them.
 
+use baton_client::records::history::summary;
+
 use super::*;
 use crate::{
-    api::mysql_cluster::instances::names,
     controllers::{
         cluster::status::{StatusInput, render, tests::shown},
-        failover::records::{history::summary, pods::KnownPods},
+        failover::records::pods::KnownPods,
     },
     core::{
         failover::recovery::{record_name, stored_record_names},
         model::policy::ServerFacts,
     },
     k8s::jobs,
+    v1alpha1::mysql_cluster::instances::names,
 };
 
 #[test]

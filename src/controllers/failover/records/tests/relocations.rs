@@ -1,7 +1,8 @@
 //! Tests that the records of intermediate primaries do not interfere with the records of the primary.
 
+use baton_client::records::history::{ended, summary};
+
 use super::*;
-use crate::controllers::failover::records::history::{ended, summary};
 
 fn relocation(number: u64, lost: &str) -> Recovery {
     let mut wanted = recovery(7, "a");

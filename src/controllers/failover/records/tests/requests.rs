@@ -120,8 +120,8 @@ async fn accepted_loss_is_read_from_the_annotation_and_stored_in_the_status() {
     let read = |text: &str| {
         let mut asked = asked.clone();
         asked.metadata.uid = Some("u".to_owned());
-        asked.annotations_mut().insert(crate::api::ANNOTATION_ACCEPT_LOSS.to_owned(), text.to_owned());
-        let mut read = crate::controllers::failover::records::history::history(&[asked], "shop", Timestamp::now());
+        asked.annotations_mut().insert(crate::v1alpha1::ANNOTATION_ACCEPT_LOSS.to_owned(), text.to_owned());
+        let mut read = baton_client::records::history::history(&[asked], "shop", Timestamp::now());
         (read.accepted_losses["u"].to_string(), read.requests.remove(0).problem.map(|(_, problem)| problem))
     };
     assert_eq!((read(SET), read("")), ((SET.to_owned(), None), (String::new(), None)));

@@ -1,0 +1,213 @@
+//! Deadlines for calls to the API server.
+//!
+//! By default, the client library waits indefinitely for a response and silently retries calls, including POST, for
+//! minutes. A failover cannot wait that long. [`configure`] turns the retries off, and [`within`] limits the wait.
+//!
+//! A call that timed out may still have taken effect. Callers therefore use deterministic object names, and read the
+//! object again to find out. No safety rule depends on these deadlines, so they grow while the API server is slow.
+
+use std::{
+    error::Error,
+    future::Future,
+    sync::{Mutex, OnceLock, PoisonError},
+    time::Duration,
+};
+
+use baton_core::{election::Latency, model::time::Mono};
+use tokio::time::Instant;
+
+/// Longest wait for one call, unless the API server has been slow lately.
+pub const CALL: Duration = Duration::from_secs(5);
+/// Maximum number of attempts of a compare-and-swap while other writers cause conflicts.
+#[doc(hidden)]
+pub const CAS_ATTEMPTS_MAX: u32 = 5;
+/// Longest wait for all pages of a list that is not on the failover path.
+#[doc(hidden)]
+pub const LIST: Duration = Duration::from_secs(60);
+/// Duration of one watch request. The watch is restarted after that.
+pub const WATCH: Duration = Duration::from_secs(60);
+/// Read timeout of a connection. It is longer than a watch request, so that it closes only dead connections.
+const READ_TIMEOUT: Duration = Duration::from_secs(75);
+/// Timeout for establishing a connection.
+pub(super) const CONNECT: Duration = Duration::from_secs(5);
+
+/// The API server's recent latency, and the time from which its clock counts. All clusters of a process share it, so that
+/// a failover need not run into a timeout to learn that the API server is slow.
+static LATENCY: OnceLock<(Instant, Mutex<Latency>)> = OnceLock::new();
+
+/// Makes the deadlines of this process grow while the API server is slow.
+#[doc(hidden)]
+pub fn follow_latency() {
+    LATENCY.get_or_init(|| (Instant::now(), Mutex::default()));
+}
+
+fn with_latency<T>(visit: impl FnOnce(&mut Latency, Mono) -> T) -> Option<T> {
+    let (started, latency) = LATENCY.get()?;
+    Some(visit(&mut latency.lock().unwrap_or_else(PoisonError::into_inner), Mono(whole_ms(started.elapsed()))))
+}
+
+fn whole_ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Records the time that a call took, or after which it timed out.
+#[doc(hidden)]
+pub fn observe(took_ms: u64) {
+    with_latency(|latency, now| latency.observe(now, took_ms));
+}
+
+/// Returns `budget` plus the time that the API server's slow responses currently need.
+#[doc(hidden)]
+pub fn extended(budget: Duration) -> Duration {
+    budget.saturating_add(Duration::from_millis(with_latency(|latency, now| latency.allowance_ms(now)).unwrap_or(0)))
+}
+
+/// A failed call to the API server.
+#[derive(Debug, thiserror::Error)]
+pub enum CallError {
+    /// The call timed out. It may or may not have taken effect.
+    #[error("failed to {what}: the API server did not respond within {ms} ms")]
+    Timeout {
+        /// The attempted action, for example "read the Lease".
+        what: &'static str,
+        /// Time waited, in milliseconds.
+        ms: u128,
+    },
+    /// The API server returned an error, or the connection failed.
+    #[error("failed to {what}: {}", describe(error))]
+    Api {
+        /// The attempted action, for example "read the Lease".
+        what: &'static str,
+        /// The underlying error.
+        error: kube::Error,
+    },
+}
+
+/// Formats an error, using the API server's message and status code if it responded.
+fn describe(error: &kube::Error) -> String {
+    match error {
+        kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
+        kube::Error::Service(_) => {
+            let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
+            format!("the connection to the API server failed: {}", causes.last().unwrap_or(error))
+        }
+        other => other.to_string(),
+    }
+}
+
+impl CallError {
+    /// Returns the API server's `Status` response, if there was one.
+    fn status(&self) -> Option<&kube::core::Status> {
+        match self {
+            Self::Api { error: kube::Error::Api(status), .. } => Some(status),
+            Self::Api { .. } | Self::Timeout { .. } => None,
+        }
+    }
+
+    /// Checks whether the object does not exist.
+    #[must_use]
+    pub fn is_not_found(&self) -> bool {
+        self.status().is_some_and(kube::core::Status::is_not_found)
+    }
+
+    /// Checks whether an object with this name already exists.
+    #[must_use]
+    pub fn is_already_exists(&self) -> bool {
+        self.status().is_some_and(kube::core::Status::is_already_exists)
+    }
+
+    /// Checks whether the write conflicted with a change made since the object was read.
+    #[must_use]
+    pub fn is_conflict(&self) -> bool {
+        !self.is_already_exists() && self.status().is_some_and(kube::core::Status::is_conflict)
+    }
+
+    /// Checks whether the API server denied permission (403).
+    #[must_use]
+    pub fn is_forbidden(&self) -> bool {
+        self.status().is_some_and(kube::core::Status::is_forbidden)
+    }
+
+    /// Checks whether the API server rejected the request with a 4xx status other than 429. The request then had no
+    /// effect, and repeating it unchanged would not help.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        self.status().is_some_and(|status| (400..500).contains(&status.code) && status.code != 429)
+    }
+}
+
+/// Disables the client's automatic retries, and sets its connect and read timeouts.
+pub fn configure(config: &mut kube::Config) {
+    config.default_retry = false;
+    config.connect_timeout = Some(CONNECT);
+    config.read_timeout = Some(READ_TIMEOUT);
+}
+
+/// Waits at most `budget` for `call`, or longer in an operator whose API server is slow. `what` completes the error message "failed to ...".
+///
+/// # Errors
+/// [`CallError`].
+pub async fn within<T>(
+    budget: Duration,
+    what: &'static str,
+    call: impl Future<Output = kube::Result<T>>,
+) -> Result<T, CallError> {
+    let (started, limit) = (Instant::now(), extended(budget));
+    let result = tokio::time::timeout(limit, call).await;
+    // A call with a longer budget is expected to be slow, and shows nothing about the others.
+    if budget <= CALL {
+        observe(whole_ms(started.elapsed()));
+    }
+    match result {
+        Ok(result) => result.map_err(|error| CallError::Api { what, error }),
+        Err(_) => Err(CallError::Timeout { what, ms: limit.as_millis() }),
+    }
+}
+
+/// Calls [`within`] with the default deadline, [`CALL`].
+///
+/// # Errors
+/// [`CallError`].
+pub async fn call<T>(what: &'static str, call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
+    within(CALL, what, call).await
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::ConfigMap;
+    use kube::Api;
+
+    use super::*;
+    use crate::testing::{ApiServer, Fault};
+
+    #[tokio::test]
+    async fn call_to_an_unresponsive_api_server_times_out() {
+        let server = ApiServer::new();
+        server.set_faults(|_| Some(Fault::Hang));
+        let api: Api<ConfigMap> = Api::default_namespaced(server.client());
+        let error = within(Duration::from_millis(20), "read the ConfigMap", api.get("a")).await.unwrap_err();
+        assert_eq!(error.to_string(), "failed to read the ConfigMap: the API server did not respond within 20 ms");
+        assert!(!error.is_refusal());
+    }
+
+    #[tokio::test]
+    async fn connection_failure_names_the_api_server_and_the_cause() {
+        let refuse = tower::service_fn(|_| async {
+            Err::<axum::http::Response<kube::client::Body>, _>(std::io::Error::other("connection refused"))
+        });
+        let api: Api<ConfigMap> = Api::default_namespaced(kube::Client::new(refuse, "default"));
+        let error = call("read the ConfigMap", api.get("a")).await.unwrap_err().to_string();
+        assert_eq!(error, "failed to read the ConfigMap: the connection to the API server failed: connection refused");
+    }
+
+    #[tokio::test]
+    async fn rejections_are_distinguished_from_unknown_outcomes() {
+        let server = ApiServer::new();
+        let api: Api<ConfigMap> = Api::default_namespaced(server.client());
+        let error = call("read the ConfigMap", api.get("a")).await.unwrap_err();
+        assert!(error.is_not_found() && error.is_refusal(), "{error}");
+        server.set_faults(|_| Some(Fault::Refuse(503)));
+        let error = call("read the ConfigMap", api.get("a")).await.unwrap_err();
+        assert!(!error.is_not_found() && !error.is_refusal(), "{error}");
+    }
+}

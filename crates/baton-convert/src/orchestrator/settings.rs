@@ -1,0 +1,55 @@
+//! All settings of orchestrator 3.2.6 and Percona's fork, and their Baton equivalents.
+
+mod recovery;
+mod servers;
+mod service;
+
+use crate::settings::Group;
+
+/// Returns all settings, grouped by their Baton equivalent.
+#[must_use]
+pub fn all() -> Vec<Group> {
+    [servers::GROUPS, recovery::GROUPS, recovery::HOOKS, service::GROUPS].concat()
+}
+
+/// Differences between orchestrator's defaults and Baton's behavior. Each is reported if the file has none of the
+/// listed settings.
+pub const DIFFERENT: &[(&[&str], &str)] = &[
+    (
+        &["RecoverMasterClusterFilters"],
+        "orchestrator does not fail over automatically by default; Baton does, unless failover.mode is DetectOnly",
+    ),
+    (
+        &["RecoverIntermediateMasterClusterFilters"],
+        "orchestrator does not relocate the replicas of a dead intermediate primary by default; Baton does, \
+         unless failover.intermediate is DetectOnly",
+    ),
+    (
+        &["DelayMasterPromotionIfSQLThreadNotUpToDate", "FailMasterPromotionIfSQLThreadNotUpToDate"],
+        "orchestrator makes a new primary writable before it has applied its relay logs; Baton waits for them",
+    ),
+    (
+        &["InstancePollSeconds"],
+        "orchestrator polls every 5s; Baton probes every 500ms, and detects a closed connection immediately",
+    ),
+    (
+        &["HostnameResolveMethod", "MySQLHostnameResolveMethod"],
+        "orchestrator resolves host names through DNS and the servers; Baton uses addresses as they are reported",
+    ),
+    (
+        &["MySQLTopologyUseMixedTLS", "MySQLTopologyUseMutualTLS"],
+        "orchestrator uses TLS only if a server requires it; Baton uses TLS whenever a server offers it, also for \
+         replication",
+    ),
+    (&["UseSuperReadOnly"], "orchestrator sets only read_only; Baton also sets super_read_only"),
+    (
+        &["UnseenInstanceForgetHours"],
+        "orchestrator forgets a server after 240h; Baton drops an unreachable discovered server an hour after \
+         other servers stop reporting it",
+    ),
+    (
+        &["RecoveryPeriodBlockSeconds", "RecoveryPeriodBlockMinutes"],
+        "both have a 1h cooldown after a failover; Baton overrides it, at most three times, if the new primary's \
+         mysqld process is gone",
+    ),
+];

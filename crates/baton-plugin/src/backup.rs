@@ -1,0 +1,95 @@
+//! `kubectl baton backup`, which makes a backup or tests a restore and prints the progress, and the commands that read
+//! the repository.
+
+use std::process::Command;
+
+use baton_api::v1alpha1::{
+    MysqlBackup, MysqlBackupSpec, MysqlCluster,
+    mysql_backup::{BackupPhase, TestResult, TestTarget, Verify},
+    mysql_cluster::{
+        Backup,
+        backup::{RestoreTarget, archiver_name},
+    },
+};
+use kube::{ResourceExt, api::PostParams};
+
+use super::{
+    Access, CommandOutcome, Output, PluginError, Session, Target, Wait,
+    follow::{Progress, follow_created, pickup_warning},
+    session::{MANAGER, api_call},
+    sql,
+};
+
+/// Arguments of `backup`.
+#[derive(Debug, Clone)]
+pub(crate) struct BackupArgs {
+    /// Name of the `MysqlCluster`.
+    pub cluster: String,
+    /// Whether the backup is also a restore test.
+    pub test: bool,
+    /// Whether retention must keep the backup.
+    pub keep: bool,
+    /// The moment whose restore is tested in place of making a backup.
+    pub test_only: Option<RestoreTarget>,
+    /// Whether and how long to print the progress.
+    pub wait: Wait,
+    /// Output format.
+    pub output: Output,
+}
+
+/// Returns `spec.backup`, or an error that says how to get one.
+pub(super) fn repository(cluster: &MysqlCluster) -> Result<&Backup, PluginError> {
+    let missing = || format!("{} has no spec.backup; add one that names a bucket", cluster.name_any());
+    cluster.spec.backup.as_ref().ok_or_else(|| PluginError::Usage(missing()))
+}
+
+/// Creates a `MysqlBackup`, and follows it.
+pub(crate) async fn run(session: &mut Session, args: &BackupArgs) -> Result<CommandOutcome, PluginError> {
+    repository(&session.access.get(&args.cluster).await?)?;
+    let mut spec = MysqlBackupSpec::new(args.cluster.clone());
+    spec.verify = if args.test { Verify::Restore } else { Verify::Start };
+    spec.keep = args.keep;
+    spec.test_only =
+        args.test_only.clone().map(|to| TestTarget { time: to.time, before_gtid: to.before_gtid, backup: to.backup });
+    let what = if spec.test_only.is_some() { "test" } else { "backup" };
+    let mut object = MysqlBackup::new("", spec);
+    (object.metadata.name, object.metadata.generate_name) = (None, Some(format!("{}-{what}-", args.cluster)));
+    let (access, now) = (session.access.clone(), session.terminal.now);
+    let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
+    let created = api_call("create the MysqlBackup", access.api().create(&params, &object)).await?;
+    let name = created.name_any();
+    let hint = format!("the {what} continues; check it with `kubectl -n {} get mysqlbackup {name}`", access.namespace);
+    let poll = || async { Ok(progress(&access.get(&name).await?, now())) };
+    follow_created(session, &created, (args.wait, args.output), &hint, poll).await
+}
+
+fn progress(backup: &MysqlBackup, now: jiff::Timestamp) -> Progress {
+    let Some(status) = &backup.status else {
+        let warning = pickup_warning(backup.creation_timestamp().map(|time| time.0), now);
+        return Progress { lines: warning.into_iter().collect(), ended: None };
+    };
+    let mut lines = vec![format!("{:?}: {}", status.phase, status.message)];
+    lines.extend(status.test.as_ref().map(|test| format!("restore test {:?}: {}", test.result, test.message)));
+    let ended = match status.phase {
+        BackupPhase::Pending | BackupPhase::Running => None,
+        BackupPhase::Succeeded if status.test.as_ref().is_none_or(|test| test.result == TestResult::Passed) => {
+            Some(CommandOutcome::Done)
+        }
+        _ => Some(CommandOutcome::Failed),
+    };
+    Progress { lines, ended }
+}
+
+/// Builds the command that runs `baton repository` in the archiver's pod, which can reach the repository and has its key.
+pub(crate) async fn repository_command(
+    access: &Access,
+    target: &Target,
+    cluster: &str,
+    arguments: Vec<String>,
+) -> Result<Command, PluginError> {
+    repository(&access.get(cluster).await?)?;
+    let mut kubectl = sql::exec(access, target);
+    kubectl.arg(format!("deployment/{}", archiver_name(cluster))).args(["-c", "archiver", "--", "/usr/bin/baton"]);
+    kubectl.arg("repository").args(arguments);
+    Ok(kubectl)
+}

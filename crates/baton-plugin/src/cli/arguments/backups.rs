@@ -1,0 +1,155 @@
+//! Arguments of the commands for backups and restores.
+
+use baton_api::v1alpha1::mysql_cluster::backup::RestoreTarget;
+use clap::{Args, Subcommand};
+use jiff::Timestamp;
+
+use super::{FollowFlags, OutputFlag};
+use crate::{backup::BackupArgs, restore::RestoreArgs};
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Backup {
+    /// Name of the MysqlCluster.
+    cluster: String,
+    /// Also restore the backup, check its tables, and compare it with the backup before and the archive.
+    #[arg(long)]
+    test: bool,
+    /// Exempt the backup from retention.
+    #[arg(long)]
+    keep: bool,
+    #[command(flatten)]
+    follow: FollowFlags,
+    #[command(flatten)]
+    print: OutputFlag,
+}
+
+impl From<Backup> for BackupArgs {
+    fn from(args: Backup) -> Self {
+        let (wait, output) = (args.follow.wait(), args.print.output());
+        Self { cluster: args.cluster, test: args.test, keep: args.keep, test_only: None, wait, output }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Restore {
+    /// Name of the MysqlCluster whose backups are restored. It is not changed.
+    cluster: String,
+    /// Name of the new MysqlCluster.
+    new_name: String,
+    #[command(flatten)]
+    moment: Moment,
+    /// Leave out these transactions, for example one that cannot be replayed.
+    #[arg(long, value_name = "GTIDS")]
+    skip_gtids: Option<String>,
+    /// Restore although the status does not promise the exact data.
+    #[arg(long)]
+    inexact: bool,
+    /// Number of instances. Default: that of the cluster.
+    #[arg(long)]
+    count: Option<u32>,
+    /// Size of each volume. Default: that of the cluster's instances.
+    #[arg(long)]
+    size: Option<String>,
+    /// Print the manifest of the new cluster, and create nothing.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    follow: FollowFlags,
+}
+
+impl From<Restore> for RestoreArgs {
+    fn from(args: Restore) -> Self {
+        let to = RestoreTarget::from(args.moment);
+        Self {
+            source: args.cluster,
+            name: args.new_name,
+            to: Some(to).filter(|to| *to != RestoreTarget::default()),
+            skip_gtids: args.skip_gtids,
+            inexact: args.inexact,
+            count: args.count,
+            size: args.size,
+            dry_run: args.dry_run,
+            wait: args.follow.wait(),
+        }
+    }
+}
+
+#[derive(Debug, Args)]
+struct Moment {
+    /// Restore to this time, for example 2027-01-05T09:30:00Z. Default: the end of the archive.
+    #[arg(long, group = "to", value_parser = crate::cli::time::parse)]
+    time: Option<Timestamp>,
+    /// Restore to just before this transaction, as find-drop and find-changes print it.
+    #[arg(long, group = "to", value_name = "GTID")]
+    before_gtid: Option<String>,
+    /// Restore this backup, without the archive.
+    #[arg(long, group = "to", value_name = "ID")]
+    backup: Option<String>,
+}
+
+impl From<Moment> for RestoreTarget {
+    fn from(Moment { time, before_gtid, backup }: Moment) -> Self {
+        Self { time: time.map(|time| time.to_string()), before_gtid, backup }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct TestRestore {
+    /// Name of the MysqlCluster.
+    cluster: String,
+    #[command(flatten)]
+    moment: Moment,
+    #[command(flatten)]
+    follow: FollowFlags,
+    #[command(flatten)]
+    print: OutputFlag,
+}
+
+impl From<TestRestore> for BackupArgs {
+    fn from(args: TestRestore) -> Self {
+        let (wait, output) = (args.follow.wait(), args.print.output());
+        Self { cluster: args.cluster, test: false, keep: false, test_only: Some(args.moment.into()), wait, output }
+    }
+}
+
+/// The commands that run `baton repository` in the archiver's pod.
+#[derive(Debug, Subcommand)]
+pub(in crate::cli) enum Repository {
+    /// List the histories with their backups, and the times to which each can be restored.
+    List,
+    /// Read every object of a history, and compare it with its hash. The exit code is 1 if any is damaged.
+    Verify {
+        /// ID of the history. Default: that of the cluster.
+        #[arg(long)]
+        history: Option<String>,
+    },
+    /// Delete a backup, or with --history alone a whole history. Without --yes, only print what would be deleted.
+    Delete {
+        /// ID of the backup.
+        #[arg(long, required_unless_present = "history")]
+        backup: Option<String>,
+        /// ID of the history. Default: that of the cluster.
+        #[arg(long)]
+        history: Option<String>,
+        /// Delete it.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+impl Repository {
+    /// Returns the arguments of `baton repository`.
+    pub(in crate::cli) fn arguments(self) -> Vec<String> {
+        let (command, history, backup, yes) = match self {
+            Self::List => ("list", None, None, false),
+            Self::Verify { history } => ("verify", history, None, false),
+            Self::Delete { backup, history, yes } => ("delete", history, backup, yes),
+        };
+        let flags = [
+            history.map(|id| format!("--history={id}")),
+            backup.map(|id| format!("--backup={id}")),
+            yes.then(|| "--yes".to_owned()),
+        ];
+        [command.to_owned()].into_iter().chain(flags.into_iter().flatten()).collect()
+    }
+}

@@ -1,0 +1,264 @@
+//! `kubectl baton doctor`: lists the problems that endanger failover or durability, with the statements that fix them.
+//!
+//! The fixes come from the runbook, docs/analyses.md, which is compiled into the binary.
+
+use baton_api::v1alpha1::{
+    MysqlCluster,
+    mysql_cluster::{AnalysisStatus, TlsMode, instances::names::UP_TO_DATE, proxy::PROXY_READY},
+};
+use baton_client::render::{cluster::condition, instances, pods::PodNames, times};
+use baton_core::{diagnose::analysis::Code, model::network::Network, report::reason::Reason};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use super::{CommandOutcome, Output, PluginError, Session, output, table::indented};
+
+/// The runbook, with one section per analysis code.
+const RUNBOOK: &str = include_str!(concat!("../", env!("CARGO_PKG_README")));
+/// Conditions that report whether a failover would succeed and whether it could lose data.
+const CHECKED_CONDITIONS: [&str; 2] = ["FailoverReady", "Durable"];
+/// Warning for a cluster whose discovery connects to any address that its servers report.
+const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a replica, and that host can obtain Baton's password.\n\
+    Set spec.discovery.networks, or spec.tls.mode: VerifyIdentity, or spec.discovery.follow: false (docs/security.md).";
+
+/// Checks the cluster `name`, or all clusters in the namespace. The outcome is `Failed` if any cluster has a problem.
+///
+/// # Errors
+/// [`PluginError`] if the clusters cannot be read or the output cannot be written.
+pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> Result<CommandOutcome, PluginError> {
+    let clusters = match name {
+        Some(name) => vec![session.access.reader(output).get(name).await?],
+        None => session.access.reader(output).all().await?,
+    };
+    let clusters: Vec<_> = clusters.into_iter().map(MysqlCluster::with_generated_names).collect();
+    let now = session.now();
+    let pods = session.access.pod_names_of_each(&clusters).await;
+    let found: Vec<_> = clusters.iter().zip(&pods).map(|(cluster, pods)| examine(cluster, pods, now)).collect();
+    let text = match output {
+        Output::Json | Output::Yaml => output::text(&clusters.iter().map(as_json).collect(), output)?,
+        // The result is not a resource, so `-o name` prints text too.
+        Output::Text | Output::Wide | Output::Name => {
+            found.iter().map(|(text, _)| text.as_str()).collect::<Vec<_>>().join("\n")
+        }
+    };
+    session.print(&text)?;
+    Ok(if found.iter().all(|(_, passed)| *passed) { CommandOutcome::Done } else { CommandOutcome::Failed })
+}
+
+/// Returns the text report for one cluster, and `true` if the cluster has no problems.
+fn examine(cluster: &MysqlCluster, pods: &PodNames, now: Timestamp) -> (String, bool) {
+    if cluster.status.is_none() {
+        return (super::status::headline(cluster, pods), false);
+    }
+    let found = by_code(cluster).map(|group| finding(group, pods, now));
+    let conditions = failed_conditions(cluster).map(|failed| {
+        format!(
+            "{} is {} ({}):\n{}",
+            failed.type_,
+            failed.status,
+            failed.reason,
+            indented(&pods.in_text(&failed.message))
+        )
+    });
+    let found: Vec<String> = conditions.chain(found).map(|one| indented(&one)).collect();
+    let name = cluster.name_any();
+    let warning =
+        |(code, message): &(&str, String)| indented(&format!("warning {code}:\n{}", indented(&pods.in_text(message))));
+    let warnings: Vec<String> = warnings(cluster).iter().map(warning).collect();
+    if found.is_empty() {
+        return (format!("{name}: no problems found\n{}", warnings.join("\n")), true);
+    }
+    (format!("{name}:\n{}", [found, warnings].concat().join("\n")), false)
+}
+
+/// Risks to Baton's password and warnings about the spec, as code and message. They do not affect the exit code.
+fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
+    let (discovery, tls) = (&cluster.spec.discovery, &cluster.spec.tls);
+    let everything = |text: &String| text.parse::<Network>().is_ok_and(|network| network.is_everything());
+    let unlimited = discovery.follow && (discovery.networks.is_empty() || discovery.networks.iter().any(everything));
+    let verified = matches!(tls.mode, TlsMode::VerifyCA | TlsMode::VerifyIdentity);
+    let open = (unlimited && !verified).then(|| ("UnlimitedDiscovery", UNLIMITED_DISCOVERY.to_owned()));
+    let weak = condition(cluster, "TlsVerified");
+    let weak = weak.filter(|tls| Reason::Plaintext.is(&tls.reason) || Reason::CaNotUsed.is(&tls.reason));
+    let proxy = condition(cluster, PROXY_READY).filter(|proxy| proxy.status == "False");
+    let conditions = weak.into_iter().chain(condition(cluster, "SpecWarning")).chain(proxy);
+    open.into_iter().chain(conditions.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
+}
+
+/// Returns the report for one cluster in the form used for `-o json` and `-o yaml`.
+fn as_json(cluster: &MysqlCluster) -> Value {
+    let analyses = by_code(cluster).map(|group| {
+        let code = group.first().map(|one| one.code.as_str()).unwrap_or_default();
+        json!({ "code": code, "seen": group, "remedy": remedy(code) })
+    });
+    let conditions: Vec<_> = failed_conditions(cluster).collect();
+    let warnings = warnings(cluster).into_iter().map(|(code, message)| json!({ "code": code, "message": message }));
+    let (analyses, warnings): (Vec<_>, Vec<_>) = (analyses.collect(), warnings.collect());
+    json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": analyses, "warnings": warnings })
+}
+
+/// Groups the cluster's analyses into slices of consecutive analyses with the same code.
+fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
+    let analyses = cluster.status.as_ref().map(|status| status.analyses.as_slice()).unwrap_or_default();
+    analyses.chunk_by(|one, next| one.code == next.code)
+}
+
+/// Returns the `FailoverReady` and `Durable` conditions that are not `True`, `Replicating` if a replica is broken, and
+/// `UpToDate` if the rollout is blocked.
+fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
+    // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
+    // reports that it is off.
+    let conditions = CHECKED_CONDITIONS.into_iter().filter_map(move |kind| condition(cluster, kind));
+    let conditions = conditions.filter(|failed| failed.status != "True" && !Reason::Asynchronous.is(&failed.reason));
+    let conditions =
+        conditions.chain(condition(cluster, "Replicating").filter(|it| Reason::NotReplicating.is(&it.reason)));
+    let active = instances::inactive(cluster).is_none();
+    let blocked = instances::rollout(cluster).is_some_and(|rollout| rollout.problem.is_some());
+    conditions.filter(move |_| active).chain(condition(cluster, UP_TO_DATE).filter(|_| blocked))
+}
+
+/// Formats the analyses of one code, followed by the fix from the runbook.
+fn finding(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
+    let code = analyses.first().map(|one| one.code.as_str()).unwrap_or_default();
+    let description = Code::ALL.iter().find(|known| known.name() == code).map(|known| known.description());
+    let seen = |one: &AnalysisStatus| {
+        let server = pods.label(one.server.as_deref().unwrap_or("the cluster"));
+        format!("{server}, for {}: {}\n", times::age(one.since.0, now), pods.in_text(&one.message))
+    };
+    let servers: String = analyses.iter().map(seen).collect();
+    let fix = remedy(code).unwrap_or_else(|| "See docs/analyses.md of the operator's version.\n".to_owned());
+    format!(
+        "{code}: {}\n{}",
+        description.unwrap_or("Unknown to this plugin version."),
+        indented(&format!("{servers}{fix}"))
+    )
+}
+
+/// Extracts the fix for `code` from the runbook: the text after `**You**:` in its section, with code blocks indented.
+fn remedy(code: &str) -> Option<String> {
+    let (_, section) = RUNBOOK.split_once(&format!("\n## {code}\n"))?;
+    let (_, fix) = section.split("\n## ").next()?.split_once("**You**: ")?;
+    let mut within = false;
+    let mut text = String::new();
+    for line in fix.lines().filter(|line| !line.is_empty()) {
+        if line.starts_with("```") {
+            within = !within;
+        } else {
+            text += &if within { indented(line) } else { format!("{}\n", unlinked(line)) };
+        }
+    }
+    Some(text)
+}
+
+/// Rewrites the Markdown links in `line` as `label (PATH)` for display in a terminal.
+fn unlinked(line: &str) -> String {
+    let mut text = String::new();
+    let mut rest = line;
+    while let Some((before, label, target, after)) = link(rest) {
+        let target = target.split('#').next().filter(|page| !page.is_empty()).unwrap_or("analyses.md");
+        text += &format!("{before}{label} (docs/{target})");
+        rest = after;
+    }
+    text + rest
+}
+
+/// Splits `text` at its first `[label](target)` into the text before, the label, the target and the text after.
+fn link(text: &str) -> Option<(&str, &str, &str, &str)> {
+    let (before, rest) = text.split_once('[')?;
+    let (label, rest) = rest.split_once("](")?;
+    let (target, after) = rest.split_once(')')?;
+    Some((before, label, target, after))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{cluster, degraded, healthy, now, session, set, with};
+
+    #[test]
+    fn problems_are_listed_with_the_statements_that_fix_them() {
+        let cluster = |mut object: Value| {
+            object["spec"]["discovery"] = json!({ "follow": false });
+            cluster(object)
+        };
+        let (text, passed) = examine(&cluster(degraded()), &PodNames::default(), now());
+        assert!(!passed);
+        insta::assert_snapshot!(text);
+        assert_eq!(
+            examine(&cluster(healthy()), &PodNames::default(), now()),
+            ("shop: no problems found\n".to_owned(), true)
+        );
+        let mut blocked = healthy();
+        set(&mut blocked, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
+        let (text, _) = examine(&cluster(blocked), &PodNames::default(), now());
+        assert_eq!(text, "shop:\n  FailoverReady is False (NoCandidate):\n    no replica can become the primary\n");
+    }
+
+    #[test]
+    fn cluster_that_no_operator_has_seen_does_not_pass() {
+        let (text, passed) = examine(&MysqlCluster { status: None, ..cluster(healthy()) }, &PodNames::default(), now());
+        assert!(!passed && text.contains("watches this namespace"), "{text}");
+    }
+
+    #[test]
+    fn unlimited_and_unverified_discovery_is_a_warning() {
+        for (field, value, warns) in [
+            ("discovery", json!({}), true),
+            ("discovery", json!({ "networks": ["10.0.0.0/8", "::/0"] }), true),
+            ("tls", json!({ "mode": "Required", "caSecretName": "ca" }), true),
+            ("discovery", json!({ "networks": ["10.0.0.0/8"] }), false),
+            ("discovery", json!({ "follow": false }), false),
+            ("tls", json!({ "mode": "VerifyIdentity", "caSecretName": "ca" }), false),
+        ] {
+            let mut object = healthy();
+            object["spec"][field] = value;
+            let (text, passed) = examine(&cluster(object.clone()), &PodNames::default(), now());
+            assert_eq!(
+                (text.contains("  warning UnlimitedDiscovery:\n    Baton logs in"), passed),
+                (warns, true),
+                "{text}"
+            );
+            assert_eq!(as_json(&cluster(object))["warnings"][0]["code"] == "UnlimitedDiscovery", warns);
+        }
+    }
+
+    #[test]
+    fn a_warning_about_the_spec_is_printed() {
+        let mut object = healthy();
+        let warning = json!({ "type": "SpecWarning", "status": "True", "reason": "PortNotApplied",
+            "message": "spec.port is 3307", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+        object["status"]["conditions"].as_array_mut().unwrap().push(warning);
+        let (text, passed) = examine(&cluster(object), &PodNames::default(), now());
+        assert!(passed && text.contains("  warning PortNotApplied:\n    spec.port is 3307"), "{text}");
+    }
+
+    #[tokio::test]
+    async fn json_output_includes_the_remedies() {
+        let server = with(&degraded());
+        let (mut session, screen) = session(&server);
+        assert_eq!(run(&mut session, None, Output::Json).await.unwrap(), CommandOutcome::Failed);
+        let report: Value = serde_json::from_str(&screen.text()).unwrap();
+        let analyses = report[0]["analyses"].as_array().unwrap();
+        let codes: Vec<_> = analyses.iter().map(|one| (&one["code"], one["seen"].as_array().unwrap().len())).collect();
+        assert_eq!(codes, [(&json!("ErrantTransactions"), 1), (&json!("DetectionDefeated"), 2)]);
+        assert_eq!(analyses[1]["remedy"].as_str(), remedy("DetectionDefeated").as_deref());
+        assert_eq!(
+            (&report[0]["cluster"], &report[0]["conditions"][0]["type"]),
+            (&json!("shop"), &json!("Replicating"))
+        );
+    }
+
+    #[test]
+    fn every_analysis_has_a_remedy() {
+        for code in Code::ALL {
+            let remedy = remedy(code.name()).unwrap_or_default();
+            assert!(
+                remedy.len() > 20 && !remedy.contains("```") && !remedy.contains("]("),
+                "{}: {remedy}",
+                code.name()
+            );
+        }
+    }
+}

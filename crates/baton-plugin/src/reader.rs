@@ -1,0 +1,158 @@
+//! Reads resources from the API server. By default every string in them is escaped for the terminal as it is read, so that no
+//! command can print a value that starts a line of its own.
+
+use baton_api::v1alpha1::{
+    LABEL_CLUSTER, MysqlCluster, MysqlFailover, MysqlRegistration, mysql_cluster::instances::names::LABEL_INSTANCE,
+};
+use baton_client::render::pods::PodNames;
+use baton_core::report::printable;
+use futures::{StreamExt, stream};
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, ResourceExt, api::ListParams, core::Selector};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
+
+use super::{
+    Output, PluginError,
+    session::{Access, Kind, api_call},
+};
+
+/// Maximum number of concurrent requests for the pods of several clusters.
+const POD_LISTS_MAX: usize = 16;
+
+/// Reads the resources of one namespace.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reader<'a> {
+    access: &'a Access,
+    /// Whether to return strings as stored, without escaping.
+    exact: bool,
+}
+
+impl Access {
+    /// Returns a reader for resources that will be printed as `output`. It escapes strings unless the format is JSON or
+    /// YAML.
+    pub(super) fn reader(&self, output: Output) -> Reader<'_> {
+        Reader { access: self, exact: matches!(output, Output::Json | Output::Yaml) }
+    }
+
+    /// Returns a reader that does not escape strings, for resources that are written back or saved to a file.
+    pub(super) fn exact(&self) -> Reader<'_> {
+        Reader { access: self, exact: true }
+    }
+
+    pub(super) async fn find<K: Kind>(&self, name: &str) -> Result<Option<K>, PluginError> {
+        self.reader(Output::Text).find(name).await
+    }
+
+    pub(super) async fn get<K: Kind>(&self, name: &str) -> Result<K, PluginError> {
+        self.reader(Output::Text).get(name).await
+    }
+
+    pub(super) async fn all<K: Kind>(&self) -> Result<Vec<K>, PluginError> {
+        self.reader(Output::Text).all().await
+    }
+
+    pub(super) async fn records(&self, cluster: &str) -> Result<Vec<MysqlFailover>, PluginError> {
+        self.reader(Output::Text).records(cluster).await
+    }
+
+    /// Returns the names of a cluster's instances and of the pods that its `podSelector` selects. Names are only a
+    /// convenience, so after a failed request only the instances in the status are named.
+    pub(super) async fn pod_names(&self, cluster: &MysqlCluster) -> PodNames {
+        let selected = cluster.spec.pod_selector.clone().and_then(|selector| Selector::try_from(selector).ok());
+        let selected = selected.map(|selector| ListParams::default().labels_from(&selector));
+        let own = format!("{LABEL_CLUSTER}={},{LABEL_INSTANCE}", cluster.name_any());
+        let own = cluster.spec.instances.as_ref().map(|_| ListParams::default().labels(&own));
+        let namespace = cluster.metadata.namespace.as_deref().unwrap_or(&self.namespace);
+        let api = Api::<Pod>::namespaced(self.client.clone(), namespace);
+        let mut pods = Vec::new();
+        for params in selected.into_iter().chain(own) {
+            let found = api_call("list the MySQL pods", api.list(&params)).await;
+            pods.extend(found.map(|found| found.items).unwrap_or_default());
+        }
+        // A pod can match both selectors.
+        pods.sort_by_key(Pod::name_any);
+        pods.dedup_by_key(|pod| pod.name_any());
+        PodNames::from_pods(&pods, cluster.spec.port).with_instances(cluster)
+    }
+
+    /// Returns the pod names of the cluster `name`, or none if it cannot be read.
+    pub(super) async fn pod_names_of(&self, name: &str) -> PodNames {
+        match self.get(name).await {
+            Ok(cluster) => self.pod_names(&cluster).await,
+            Err(_) => PodNames::default(),
+        }
+    }
+
+    /// Returns the pod names of each cluster, in the same order.
+    pub(super) async fn pod_names_of_each(&self, clusters: &[MysqlCluster]) -> Vec<PodNames> {
+        stream::iter(clusters).map(|cluster| self.pod_names(cluster)).buffered(POD_LISTS_MAX).collect().await
+    }
+}
+
+impl Reader<'_> {
+    pub(super) async fn find<K: Kind>(self, name: &str) -> Result<Option<K>, PluginError> {
+        self.prepare(api_call("read the resource", self.access.api::<K>().get_opt(name)).await?)
+    }
+
+    pub(super) async fn get<K: Kind>(self, name: &str) -> Result<K, PluginError> {
+        let missing = || PluginError::Missing {
+            kind: K::kind(&()).into_owned(),
+            name: name.to_owned(),
+            namespace: self.access.namespace.clone(),
+        };
+        self.find(name).await?.ok_or_else(missing)
+    }
+
+    pub(super) async fn all<K: Kind>(self) -> Result<Vec<K>, PluginError> {
+        let params = ListParams::default();
+        self.prepare(api_call("list the resources", self.access.api::<K>().list(&params)).await?.items)
+    }
+
+    /// Lists the clusters of all namespaces.
+    pub(super) async fn clusters_everywhere(self) -> Result<Vec<MysqlCluster>, PluginError> {
+        let (api, params) = (Api::<MysqlCluster>::all(self.access.client.clone()), ListParams::default());
+        self.prepare(api_call("list the MysqlClusters", api.list(&params)).await?.items)
+    }
+
+    /// Reads a cluster, and adds the downtimes and maintenance windows of its `MysqlRegistration` to
+    /// `spec.maintenance`.
+    pub(super) async fn cluster(self, name: &str) -> Result<MysqlCluster, PluginError> {
+        let mut cluster: MysqlCluster = self.get(name).await?;
+        // A user who may not read registrations still gets the cluster.
+        let registrations: Vec<MysqlRegistration> = self.all().await.unwrap_or_default();
+        let registered = registrations.into_iter().filter(|one| one.name_any() == name);
+        cluster.spec.maintenance.extend(registered.flat_map(|one| one.spec.rests()));
+        Ok(cluster)
+    }
+
+    /// Lists the failover records of a cluster.
+    pub(super) async fn records(self, cluster: &str) -> Result<Vec<MysqlFailover>, PluginError> {
+        let mut all: Vec<MysqlFailover> = self.all().await?;
+        all.retain(|record| record.spec.cluster_name == cluster);
+        Ok(all)
+    }
+
+    /// Escapes the strings in the resource `read` for the terminal, unless this reader returns them as stored.
+    pub(super) fn prepare<T: Serialize + DeserializeOwned>(self, read: T) -> Result<T, PluginError> {
+        if self.exact {
+            return Ok(read);
+        }
+        let fault = |error: serde_json::Error| PluginError::Format(error.to_string());
+        let value = serde_json::to_value(&read).map_err(fault)?;
+        let safe = escaped(&value);
+        if safe == value { Ok(read) } else { serde_json::from_value(safe).map_err(fault) }
+    }
+}
+
+fn escaped(value: &Value) -> Value {
+    match value {
+        Value::String(text) => Value::String(printable::line(text)),
+        Value::Array(items) => items.iter().map(escaped).collect(),
+        Value::Object(fields) => fields.iter().map(|(name, field)| (printable::line(name), escaped(field))).collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,88 @@
+//! Updates one field in the `spec` of a `MysqlCluster` by compare-and-swap, and warns if a GitOps tool may revert the
+//! change.
+
+use baton_api::v1alpha1::MysqlCluster;
+use baton_client::{changes, render::gitops};
+use kube::{
+    ResourceExt,
+    api::{Patch, PatchParams},
+};
+use serde_json::Value;
+
+use super::{
+    CommandOutcome, Output, PluginError, Session, Wait,
+    follow::{FollowOptions, Progress, follow, print_progress},
+    output,
+    session::{MANAGER, api_call},
+};
+
+/// Maximum number of patch attempts. An attempt is repeated only after a conflict with a concurrent write.
+const ATTEMPTS_MAX: u32 = 5;
+
+/// A change to one spec field, and how to report it.
+pub(super) struct Change<'a> {
+    /// Name of the cluster.
+    pub cluster: &'a str,
+    /// Name of the field in `spec`.
+    pub field: &'a str,
+    /// New value of the pause annotation, if it should change.
+    pub pause: Option<String>,
+    /// Message to print after the update.
+    pub done: &'a str,
+    /// Whether to wait until the operator has observed the change.
+    pub wait: Wait,
+    /// Output format.
+    pub output: Output,
+}
+
+/// Sets the field to the result of `value`. After a conflict, reads the cluster again and recomputes the value.
+pub(super) async fn change(
+    session: &mut Session,
+    change: Change<'_>,
+    value: impl Fn(&MysqlCluster) -> Result<Value, PluginError>,
+) -> Result<CommandOutcome, PluginError> {
+    let api = session.access.api::<MysqlCluster>();
+    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    let mut attempt = 1;
+    let (before, after) = loop {
+        let before: MysqlCluster = session.access.exact().get(change.cluster).await?;
+        let patch = changes::spec(&before, change.field, &value(&before)?, change.pause.as_deref());
+        let patch = Patch::Merge(patch);
+        match Box::pin(api_call("update the MysqlCluster", api.patch(change.cluster, &params, &patch))).await {
+            Ok(after) => break (before, after),
+            Err(error) if error.is_conflict() && attempt < ATTEMPTS_MAX => attempt += 1,
+            Err(error) => return Err(error.into()),
+        }
+    };
+    let to_stderr = !change.output.is_text();
+    print_progress(session, to_stderr, change.done)?;
+    if let Some(hint) = gitops::hint(&before, change.field) {
+        session.note(&hint)?;
+    }
+    let mut ended = CommandOutcome::Done;
+    if change.wait.wait {
+        let (access, generation) = (session.access.clone(), after.metadata.generation);
+        let poll = || async { Ok(progress(&access.get(change.cluster).await?, generation)) };
+        let options = FollowOptions {
+            wait: change.wait,
+            to_stderr,
+            detach_hint: "the change is saved, but the operator has not observed it yet",
+        };
+        ended = Box::pin(follow(session, options, poll)).await?;
+    }
+    if let Some(text) = output::object(&after, change.output)? {
+        session.print(&text)?;
+    }
+    Ok(ended)
+}
+
+/// Checks whether `status.observedGeneration` has reached `generation`.
+fn progress(cluster: &MysqlCluster, generation: Option<i64>) -> Progress {
+    let seen = cluster.status.as_ref().and_then(|status| status.observed_generation);
+    let known = seen >= generation;
+    let line = format!("the operator has observed the change to {}", cluster.name_any());
+    Progress { lines: known.then_some(line).into_iter().collect(), ended: known.then_some(CommandOutcome::Done) }
+}
+
+#[cfg(test)]
+mod tests;
