@@ -186,9 +186,9 @@ async fn delete_backup(Opened { id: history, repository }: &Opened, id: &str, ye
         Err(Kind::InvalidSettings.error(format!("{history} {why}; baton repository list shows its backups")))
     };
     let mut catalog = inventory::outline(repository).await?;
-    let (count, was_current) = (catalog.backups.len(), catalog.plans(&Target::Latest).is_ok());
+    let was_current = catalog.plans(&Target::Latest).is_ok();
     catalog.backups.retain(|entry| entry.manifest.id != id);
-    if catalog.backups.len() == count && catalog.damage.iter().all(|flaw| !flaw.contains(&format!("/{id}/"))) {
+    if !inventory::backup_ids(repository).await?.iter().any(|it| it == id && !catalog.unfinished.contains(it)) {
         return refuse(&format!("has no backup with the ID {id}"));
     }
     if was_current && catalog.plans(&Target::Latest).is_err() {

@@ -49,9 +49,15 @@ pub async fn outline(repository: &Repository) -> Result<Catalog> {
 
 async fn read(repository: &Repository, detail: Detail) -> Result<Catalog> {
     let mut catalog = start(repository).await?;
-    add_backups(repository, &mut catalog, &repository.directories(BACKUPS).await?).await?;
+    add_backups(repository, &mut catalog, &backup_ids(repository).await?).await?;
     add_spans(repository, &mut catalog, 0..=LAST, detail).await?;
     Ok(catalog)
+}
+
+/// Lists the IDs of all backups, also of those that are damaged or unfinished.
+#[doc(hidden)]
+pub async fn backup_ids(repository: &Repository) -> Result<Vec<String>> {
+    repository.directories(BACKUPS).await
 }
 
 /// Returns a catalog with only the head and the findings. The head is read before the segments are listed, so that the
@@ -84,7 +90,7 @@ pub(crate) async fn add_spans(
 /// of any other object.
 pub(crate) async fn refresh(repository: &Repository, known: &Catalog) -> Result<Catalog> {
     let mut catalog = start(repository).await?;
-    let mut ids = repository.directories(BACKUPS).await?;
+    let mut ids = backup_ids(repository).await?;
     catalog.backups = known.backups.iter().filter(|entry| ids.contains(&entry.manifest.id)).cloned().collect();
     ids.retain(|id| catalog.backups.iter().all(|entry| entry.manifest.id != *id));
     add_backups(repository, &mut catalog, &ids).await?;

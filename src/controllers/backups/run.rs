@@ -55,6 +55,7 @@ pub(super) struct Context<'a> {
 #[derive(Debug, Default)]
 struct Attempt {
     name: String,
+    has_started: bool,
     has_failed: bool,
     created: Option<Time>,
     /// Time by which the kubelet must have stopped the pod. `None` unless the pod is being deleted.
@@ -72,6 +73,7 @@ impl Attempt {
         let ended = containers.filter_map(|container| container.state.as_ref()?.terminated.as_ref()).next();
         Self {
             name: pod.name_any(),
+            has_started: pod.status.as_ref().is_some_and(|status| status.phase.as_deref() != Some("Pending")),
             has_failed: pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Failed")),
             created: pod.creation_timestamp(),
             stop_by: pod.metadata.deletion_timestamp.as_ref().map(|time| time.0),
@@ -84,6 +86,14 @@ impl Attempt {
     /// Checks whether the pod is stuck on a dead node. Its Job would wait for it until the deadline.
     fn is_stuck(&self, now: Timestamp) -> bool {
         !self.has_failed && self.stop_by.is_some_and(|time| now.duration_since(time) > STOP_TIMEOUT)
+    }
+
+    /// Checks whether the pod has waited too long to start. Without a pod, the wait counts from the Job's last change,
+    /// because an eviction can leave an old Job without a pod for a moment.
+    fn is_overdue(&self, job: &Job, now: Timestamp) -> bool {
+        let changed = job.managed_fields().iter().filter_map(|manager| manager.time.clone()).max();
+        let since = self.created.clone().or(changed).or(job.creation_timestamp());
+        !self.has_started && since.is_some_and(|since| now.duration_since(since.0) > START_TIMEOUT)
     }
 
     fn result(&self) -> Option<BackupResult> {
@@ -116,10 +126,11 @@ pub(super) async fn advance(
     status.test_only = test_only.is_some();
     let job: Option<Job> = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
     let mut keep_job = false;
+    let mut failed_pods = Vec::new();
     (status.phase, status.message) = match &job {
         Some(job) if pods::is_owned(job, &backup) => {
             keep_job = matches!(outcome(job), Outcome::Failed(_));
-            Box::pin(observe(client, job, context.ok(), &mut status)).await?
+            Box::pin(observe(client, job, context.ok(), &mut status, &mut failed_pods)).await?
         }
         Some(_) => (BackupPhase::Failed, format!("Job {name} exists and does not belong to this backup")),
         None if phase(&backup) == BackupPhase::Running => (BackupPhase::Failed, format!("Job {name} was deleted")),
@@ -132,6 +143,11 @@ pub(super) async fn advance(
         status.start_time.get_or_insert(Time(Timestamp::now()));
     }
     lifecycle::write(client, &backup, status.clone()).await?;
+    // Each failed pod holds a volume sized for a full copy of the data. The status now records why it failed.
+    let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+    for pod in &failed_pods {
+        drop(Box::pin(call("delete the pod of a failed attempt", api.delete(pod, &DeleteParams::default()))).await);
+    }
     let job = job.filter(|job| pods::is_owned(job, &backup));
     if let Some(job) = job.as_ref().filter(|_| status.phase == BackupPhase::Pending) {
         // The pod is stuck. The next pass creates another Job.
@@ -215,12 +231,13 @@ async fn job(
 }
 
 /// Reads the Job's pods, and sends the running one its assignment. Returns the backup's phase and message, and adds the
-/// Job's result to `status`.
+/// Job's result to `status`. Adds the pods of earlier attempts to `failed_pods`.
 async fn observe(
     client: &Client,
     job: &Job,
     context: Option<&Context<'_>>,
     status: &mut MysqlBackupStatus,
+    failed_pods: &mut Vec<String>,
 ) -> Result<(BackupPhase, String), CallError> {
     let api: Api<Pod> = Api::namespaced(client.clone(), &job.namespace().unwrap_or_default());
     let selector = format!("batch.kubernetes.io/controller-uid={}", job.uid().unwrap_or_default());
@@ -236,26 +253,18 @@ async fn observe(
     }
     let known = status.message.split_once(EARLIER).and_then(|(_, why)| why.strip_suffix(')'));
     let earlier = result.and_then(|result| result.backup.err()).or_else(|| known.map(str::to_owned));
-    // Each failed pod holds a volume sized for a full copy of the data. Delete the pod once the status records why an
-    // attempt failed.
-    for failed in attempts.iter().filter(|attempt| attempt.has_failed && (known.is_some() || earlier.is_none())) {
-        drop(
-            Box::pin(call("delete the pod of a failed attempt", api.delete(&failed.name, &DeleteParams::default())))
-                .await,
-        );
-    }
+    failed_pods.extend(attempts.iter().filter(|it| it.has_failed).map(|it| it.name.clone()));
+    let is_overdue = attempts.is_empty() && newest.is_overdue(job, Timestamp::now());
     let step = match (&newest.address, context) {
         (Some(address), Some(context)) => context.identity.post(address, ASSIGN, context.assignment).await.ok(),
         _ => None,
     };
     let step = step.or(newest.problem).unwrap_or_else(|| format!("waiting for the pod of Job {}", job.name_any()));
-    let age = job.creation_timestamp().map(|created| Timestamp::now().duration_since(created.0));
-    Ok(match earlier {
-        Some(why) => (BackupPhase::Running, format!("{step}{EARLIER}{why})")),
-        _ if newest.address.is_none() && attempts.is_empty() && age > Some(START_TIMEOUT) && status.message == step => {
-            (BackupPhase::Failed, format!("the Job's pod did not start: {step}"))
-        }
-        _ => (BackupPhase::Running, step),
+    let step = earlier.map_or_else(|| step.clone(), |why| format!("{step}{EARLIER}{why})"));
+    Ok(if is_overdue {
+        (BackupPhase::Failed, format!("the Job's pod did not start: {step}"))
+    } else {
+        (BackupPhase::Running, step)
     })
 }
 
@@ -313,5 +322,20 @@ mod tests {
         {
             assert_eq!(conclude(job, ended), (Some(BackupPhase::Failed), None));
         }
+    }
+
+    #[test]
+    fn start_is_overdue_after_15_minutes_without_a_change() {
+        let (old, recent, now) = ("2027-01-05T09:00:00Z", "2027-01-05T09:15:00Z", "2027-01-05T09:16:00Z");
+        let is_overdue = |changed: &str, pod: Option<(&str, &str)>| {
+            let job =
+                serde_json::json!({ "metadata": { "creationTimestamp": old, "managedFields": [{ "time": changed }] } });
+            let pod = pod.map(|(created, phase)| serde_json::json!({ "metadata": { "creationTimestamp": created }, "status": { "phase": phase } }));
+            let attempt = pod.map(|pod| Attempt::of(&serde_json::from_value(pod).unwrap())).unwrap_or_default();
+            attempt.is_overdue(&serde_json::from_value(job).unwrap(), now.parse().unwrap())
+        };
+        assert!(is_overdue(old, None) && is_overdue(old, Some((old, "Pending"))));
+        assert!(!is_overdue(recent, None), "the pod was just evicted");
+        assert!(!is_overdue(old, Some((recent, "Pending"))) && !is_overdue(old, Some((old, "Running"))));
     }
 }
