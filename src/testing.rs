@@ -23,6 +23,7 @@ pub mod process;
 pub mod proxy;
 pub mod proxy_pods;
 mod reservation;
+pub mod revisions;
 pub mod router;
 pub mod series;
 pub mod servers;
@@ -31,6 +32,7 @@ pub mod statistics;
 pub mod storage;
 pub mod topology;
 pub mod trial;
+pub mod wait;
 pub mod writers;
 
 pub use baton_core::testing::{record, snapshot};

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Sends a signal to a program in a pod of this checkout's local cluster, from the node
 # and so without the pod's or Kubernetes' help: KILL is a crash, STOP a hang, CONT
-# ends the hang. Only pods of this cluster can be hit.
+# ends the hang. Only pods of this cluster can be hit. KILL and STOP have taken effect when the script ends.
 #
 # usage: dev/kubernetes/signal.sh SIGNAL NAMESPACE/POD [PROGRAM]     default: mysqld; the instance manager is baton
 set -euo pipefail
@@ -39,11 +39,22 @@ loaded_program() {
   basename "${1:-}"
 }
 
+# has_effect PID: the process is gone or a zombie, or after STOP none of its threads runs.
+has_effect() {
+  local states
+  states="$(ps -L -o state= -p "$1" | tr -d ' \n')" || return 0
+  case $signal in
+    KILL) [ "$states" = Z ] ;;
+    STOP) [[ $states == *[TZ]* && $states != *[RS]* ]] ;;
+  esac
+}
+
 found=0
 while read -r pid; do
   runs_program "$pid" || continue
   # A short-lived process, such as a probe, may have exited since.
   kill "-$signal" "$pid" || [ ! -d "/proc/$pid" ]
+  wait_until "the effect of $signal" true has_effect "$pid"
   found=1
 done < <(find "$top" -path "*/pod$uid/*" -name cgroup.procs -exec cat {} +)
 [ "$found" = 1 ] || die "no program $program runs in $namespace/$pod"

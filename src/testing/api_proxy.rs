@@ -298,6 +298,7 @@ mod tests {
 
     use super::*;
     use crate::testing::api_server::ApiServer;
+    use crate::testing::wait::{DEADLINE, Wait, equal, until};
 
     /// Starts a proxy in front of a fake API server that holds the ConfigMap `a`.
     async fn proxy() -> (ApiProxy, Client) {
@@ -339,14 +340,11 @@ mod tests {
         let (proxy, client) = proxy().await;
         proxy.trouble(|call| call.writes().then_some(Trouble::Fault(Fault::Delay(300))));
         let write = call(&client, Method::PATCH, r#"{"data":{"x":"2"}}"#);
-        let arrived = async {
-            while proxy.writes().is_empty() {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        tokio::select! { _ = write => panic!("the delayed write responded too early"), () = arrived => {} }
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        assert_eq!(call(&client, Method::GET, "").await.1["data"]["x"], "2");
+        let arrived =
+            Wait::new("the write", DEADLINE).every(Duration::from_millis(1)).until(async || !proxy.writes().is_empty());
+        // After a stall of the machine, both are ready.
+        tokio::select! { biased; arrived = arrived => arrived.unwrap(), _ = write => panic!("the write was not delayed") }
+        until("the delayed write", async || equal(&call(&client, Method::GET, "").await.1["data"]["x"], "2")).await;
     }
 
     #[tokio::test]

@@ -17,9 +17,8 @@ use kube::{
 };
 use serde_json::{Value, json};
 use sha2::{Digest, Sha224};
-use tokio::time::{Instant, sleep};
 
-use super::{network::Host, process::Process};
+use super::{network::Host, process::Process, revisions::Revisions, wait::Wait};
 use crate::core::model::id::ServerAddr;
 
 /// API group of Baton's resources.
@@ -128,14 +127,9 @@ impl Kubernetes {
     }
 
     async fn served(&self, kind: &str) -> Result<(), KubernetesError> {
-        let started = Instant::now();
-        while self.list(kind).await.is_err() {
-            if started.elapsed() > SERVED_DEADLINE {
-                return self.list(kind).await.map(drop);
-            }
-            sleep(Duration::from_millis(50)).await;
-        }
-        Ok(())
+        let listed = async || self.list(kind).await.map(drop).map_err(|error| format!("{error:?}"));
+        let served = Wait::new(&format!("{kind} to be served"), SERVED_DEADLINE).until(listed).await;
+        served.map_err(|late| KubernetesError::Object(late.to_string()))
     }
 
     async fn apply_global(&self, group: &str, kind: &str, object: Value) -> Result<(), KubernetesError> {
@@ -244,20 +238,24 @@ impl Kubernetes {
         bound: Duration,
         accept: impl Fn(&DynamicObject) -> bool,
     ) -> Result<DynamicObject, KubernetesError> {
-        let started = Instant::now();
-        loop {
-            let found = self.get(kind, name).await?;
-            let status = found.as_ref().and_then(|object| object.data.get("status")).cloned().unwrap_or_default();
-            if let Some(object) = found.filter(&accept) {
-                return Ok(object);
-            }
-            if started.elapsed() > bound {
-                let what = format!("{kind} {name} to be {what}");
-                return Err(KubernetesError::Late { what, seconds: bound.as_secs(), status });
-            }
-            // Each poll costs the API server CPU time, so a long wait polls less often.
-            sleep((started.elapsed() / 4).clamp(Duration::from_millis(50), Duration::from_millis(200))).await;
-        }
+        let what = format!("{kind} {name} to be {what}");
+        let mut status = Value::Null;
+        let ended = async || {
+            let found = self.get(kind, name).await.transpose()?;
+            let Ok(object) = &found else { return Some(found) };
+            status = object.data["status"].clone();
+            accept(object).then_some(found)
+        };
+        let waited = Wait::new(&what, bound).until(ended).await;
+        waited.map_err(|_| KubernetesError::Late { what, seconds: bound.as_secs(), status })?
+    }
+
+    /// Starts to record the revisions of the object `name` of `kind`.
+    ///
+    /// # Errors
+    /// Fails if the API request fails.
+    pub async fn revisions(&self, kind: &str, name: &str) -> io::Result<Revisions> {
+        Revisions::record(self.api(kind), name).await
     }
 
     /// Formats the conditions and analyses of cluster `name` as one line, for failure messages.
@@ -441,10 +439,7 @@ impl Operator {
     /// Waits for the process to exit and returns its exit code. Returns `None` if it is still running after `bound` or
     /// was killed by a signal.
     pub async fn ended(&mut self, bound: Duration) -> Option<i32> {
-        let started = Instant::now();
-        while self.is_running() && started.elapsed() < bound {
-            sleep(Duration::from_millis(20)).await;
-        }
+        Wait::new("the exit", bound).every(Duration::from_millis(20)).until(async || !self.is_running()).await.ok()?;
         lock(&self.running).process.exit_code()
     }
 

@@ -5,7 +5,7 @@
 //! that lives as long as the process starts all children.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io,
     path::Path,
     process::{Child, Command, Stdio},
@@ -14,7 +14,10 @@ use std::{
         mpsc::{Sender, channel},
     },
     thread,
+    time::Duration,
 };
+
+use super::wait::{DEADLINE, Wait};
 
 /// A command to spawn and the channel on which to return the child.
 type Order = (Command, Sender<io::Result<Child>>);
@@ -59,18 +62,26 @@ impl Process {
         self.child.id()
     }
 
-    /// Sends `signal` to the process.
+    /// Sends `signal` to the process, and waits for its effect. After [`Signal::Kill`] the ports and files are released, and
+    /// after [`Signal::Stop`] no thread runs. [`Signal::Terminate`] only starts the shutdown, which a test may want to watch.
     ///
     /// # Errors
-    /// Fails if the process has already exited.
+    /// Fails if the process has already exited, or if the signal has no effect.
     pub fn signal(&mut self, signal: Signal) -> io::Result<()> {
-        let name = match signal {
-            Signal::Kill => return self.child.kill(),
-            Signal::Terminate => "-TERM",
-            Signal::Stop => "-STOP",
-            Signal::Continue => "-CONT",
-        };
-        run("kill", &[name, &self.pid().to_string()]).map(drop)
+        let pid = self.pid().to_string();
+        let send = |name| run("kill", &[name, &pid]).map(drop);
+        match signal {
+            Signal::Kill => self.child.kill().and_then(|()| self.wait_for("exit", has_exited)),
+            Signal::Stop => send("-STOP").and_then(|()| self.wait_for("stop", has_stopped)),
+            Signal::Terminate => send("-TERM"),
+            // The kernel wakes the threads before `kill` returns.
+            Signal::Continue => send("-CONT"),
+        }
+    }
+
+    fn wait_for(&self, effect: &str, holds: fn(&str) -> bool) -> io::Result<()> {
+        let wait = Wait::new(&format!("process {} to {effect}", self.pid()), DEADLINE).every(Duration::from_millis(1));
+        wait.blocking(|| holds(&thread_states(self.pid()))).map_err(io::Error::other)
     }
 
     /// Checks whether the process is running. A frozen process counts as running.
@@ -101,6 +112,23 @@ impl Drop for Process {
     fn drop(&mut self) {
         drop(self.kill());
     }
+}
+
+/// Returns one letter for each thread of a process: its state, as `ps` prints it.
+fn thread_states(pid: u32) -> String {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let stats = threads.filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
+    stats.filter_map(|stat| stat.rsplit_once(") ")?.1.chars().next()).collect()
+}
+
+/// Checks that at most the zombie of the main thread is left. The last thread to exit closes the sockets.
+fn has_exited(states: &str) -> bool {
+    matches!(states, "" | "Z")
+}
+
+/// Checks that no thread runs. Once one has stopped, a thread that waits for a disk stops before it leaves the kernel.
+fn has_stopped(states: &str) -> bool {
+    has_exited(states) || states.contains('T') && !states.contains(['R', 'S'])
 }
 
 /// Returns the channel to the thread that starts all children.
@@ -135,34 +163,26 @@ pub fn run(program: &str, args: &[&str]) -> io::Result<String> {
 mod tests {
     use super::*;
 
-    fn state(pid: u32) -> Option<char> {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        stat.rsplit_once(") ")?.1.chars().next()
-    }
-
-    fn wait_for(pid: u32, wanted: Option<char>) {
-        for _ in 0..500 {
-            if state(pid) == wanted {
-                return;
-            }
-            thread::sleep(std::time::Duration::from_millis(10));
-        }
-        panic!("state of {pid} is {:?}, not {wanted:?}", state(pid));
-    }
-
     #[test]
     fn child_outlives_calling_thread_and_is_killed_on_drop() {
         let asked = thread::spawn(|| Process::start("sleep", &["60".into()], Path::new("/dev/null")).unwrap());
         let mut process = asked.join().unwrap();
-        wait_for(process.pid(), Some('S'));
+        process.wait_for("sleep", |states| states == "S").unwrap();
         assert!(process.is_running());
         process.signal(Signal::Stop).unwrap();
-        wait_for(process.pid(), Some('T'));
+        assert_eq!(thread_states(process.pid()), "T");
         process.signal(Signal::Continue).unwrap();
-        wait_for(process.pid(), Some('S'));
+        process.wait_for("sleep", |states| states == "S").unwrap();
         let pid = process.pid();
         drop(process);
-        assert_eq!(state(pid), None);
+        assert_eq!(thread_states(pid), "");
+    }
+
+    #[test]
+    fn process_has_exited_when_the_kill_returns() {
+        let mut process = Process::start("sleep", &["600".into()], Path::new("/dev/null")).unwrap();
+        process.signal(Signal::Kill).unwrap();
+        assert!(!process.is_running());
     }
 
     #[test]

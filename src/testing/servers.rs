@@ -283,7 +283,7 @@ impl Server {
         self.process.as_ref().map(Process::pid)
     }
 
-    /// Simulates a crash by sending SIGKILL. Does not wait: the process exits a few milliseconds later.
+    /// Simulates a crash by sending SIGKILL, and waits until the process has exited.
     ///
     /// # Errors
     /// Fails if the server is not running.
@@ -291,7 +291,7 @@ impl Server {
         self.signal(Signal::Kill)
     }
 
-    /// Freezes the server with SIGSTOP. Its sockets still accept connections.
+    /// Freezes the server with SIGSTOP, and waits until no thread runs. Its sockets still accept connections.
     ///
     /// # Errors
     /// Fails if the server is not running.

@@ -12,8 +12,6 @@ use std::{
     time::Duration,
 };
 
-use tokio::time::{Instant, sleep};
-
 use super::{
     clock::Clock,
     folder::Folder,
@@ -22,6 +20,7 @@ use super::{
     reservation::reserve,
     series::Series,
     servers::{FixtureError, Server},
+    wait::Wait,
 };
 use crate::core::model::{id::ServerAddr, version::Flavor};
 
@@ -281,14 +280,8 @@ pub async fn eventually(
     bound: Duration,
     condition: impl AsyncFn() -> Result<bool, FixtureError>,
 ) -> Result<(), FixtureError> {
-    let started = Instant::now();
-    while !condition().await? {
-        if started.elapsed() > bound {
-            return Err(FixtureError::Late { what: what.to_owned(), seconds: bound.as_secs(), hint: String::new() });
-        }
-        sleep(Duration::from_millis(20)).await;
-    }
-    Ok(())
+    let ended = async || condition().await.map(|holds| holds.then_some(())).transpose();
+    Wait::new(what, bound).every(Duration::from_millis(20)).until(ended).await?
 }
 
 /// Returns the statements that configure and start replication from `source`.

@@ -3,12 +3,12 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use baton::testing::folder::Folder;
+use baton::testing::{folder::Folder, wait::until_within};
 use bcrypt::Version;
 use data_encoding::BASE64;
 use serde_json::json;
 
-use super::environment::{NAMESPACE, Node, attempt, chart, cluster, endpoints, get, install, kubectl, run, until};
+use super::environment::{NAMESPACE, Node, attempt, chart, cluster, endpoints, get, install, kubectl, run};
 
 /// Name of the API's Service.
 const SERVICE: &str = "baton-api";
@@ -119,7 +119,7 @@ impl Api {
     /// Sends a request through the Service. Retries, because the Service may briefly point to a terminated operator.
     async fn ask(&self, user: &[&str], path: &str) -> (u16, String) {
         let url = url(path);
-        until("a response through the Service", TIMEOUT, || self.curl(&self.address, user, &url)).await
+        until_within("a response through the Service", TIMEOUT, || self.curl(&self.address, user, &url)).await
     }
 
     /// Checks that the Service's endpoints are one leader and one standby, and that both report the same cluster.
@@ -138,7 +138,7 @@ impl Api {
     /// Checks the behavior common to all authentication methods: `reader` can read but not change anything, and changes
     /// by `power` are recorded with `name` as their author.
     async fn serves(&self, reader: &[&str], power: &[&str], name: &str) {
-        until("both operators to report the same cluster", TIMEOUT, || self.both_replicas_agree(reader)).await;
+        until_within("both operators to report the same cluster", TIMEOUT, || self.both_replicas_agree(reader)).await;
         let (code, page) = self.ask(reader, "web/").await;
         assert!(code == 200 && page.contains(&format!("\"clusters/{NAMESPACE}/shop\"")), "{code} {page}");
 

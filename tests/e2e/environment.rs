@@ -2,17 +2,17 @@
 //! commands.
 
 use std::{
-    future::Future,
     process::{Output, Stdio},
     time::Duration,
 };
 
+use baton::testing::wait::until_within;
 use serde_json::Value;
 use tokio::{
     io::AsyncWriteExt,
     process::Command,
     sync::{Mutex, MutexGuard},
-    time::{Instant, sleep, timeout},
+    time::timeout,
 };
 
 /// Namespace of the operator and the servers. It is the demo's namespace, so that the demo's scripts work here too.
@@ -69,7 +69,7 @@ impl Node {
             let instead = || format!("the Service points to {routed_to:?}, status {}", cluster["status"]);
             (routed && is_healthy(&cluster)).then_some(()).ok_or_else(instead)
         };
-        until("a healthy cluster of four servers", HEALTHY_DEADLINE, fine).await;
+        until_within("a healthy cluster of four servers", HEALTHY_DEADLINE, fine).await;
     }
 }
 
@@ -158,18 +158,6 @@ pub async fn attempt(program: &str, words: &[&str], input: &str) -> Output {
     };
     let late = || panic!("{program} {}: timed out after {} s", words.join(" "), COMMAND_DEADLINE.as_secs());
     timeout(COMMAND_DEADLINE, work).await.unwrap_or_else(|_| late())
-}
-
-/// Polls `ask` until it returns `Ok`. Panics with the last error after `bound`.
-pub async fn until<T, F: Future<Output = Result<T, String>>>(what: &str, bound: Duration, ask: impl Fn() -> F) -> T {
-    let started = Instant::now();
-    loop {
-        match ask().await {
-            Ok(value) => return value,
-            Err(_) if started.elapsed() < bound => sleep(Duration::from_millis(200)).await,
-            Err(instead) => panic!("timed out after {} s waiting for {what}; last state: {instead}", bound.as_secs()),
-        }
-    }
 }
 
 /// Returns the names of the operator pods that are running and not being deleted.

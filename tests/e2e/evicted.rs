@@ -5,10 +5,11 @@
 use std::time::Duration;
 
 use baton::core::model::id::ServerAddr;
+use baton::testing::wait::until_within;
 use serde_json::{Value, json};
 
 use super::{
-    environment::{NAMESPACE, Node, endpoints, get, holds, kubectl, run, until},
+    environment::{NAMESPACE, Node, endpoints, get, holds, kubectl, run},
     failover::{assert_no_lost_writes, read_only, writers},
 };
 
@@ -92,7 +93,7 @@ async fn evicting_the_primary_pod_triggers_a_switchover() {
     let _node = Node::take().await;
     remove().await;
     start().await;
-    let before = until("a cluster of two servers", TIMEOUT, ready).await;
+    let before = until_within("a cluster of two servers", TIMEOUT, ready).await;
     let pod = get(&["pod", OLD]).await;
     assert_eq!(before["primary"], format!("{}:3306", pod["status"]["podIP"].as_str().unwrap()), "{before}");
     let (writers, config) = writers(SERVICE).await;
@@ -103,10 +104,10 @@ async fn evicting_the_primary_pod_triggers_a_switchover() {
     run("kubectl", &["create", "--raw", &path, "-f", "-"], &eviction).await;
     let uid = pod["metadata"]["uid"].as_str().unwrap();
     let name = format!("{CLUSTER}-deletion-{}", uid.split('-').next().unwrap());
-    let status = until("the switchover", TIMEOUT, || switchover_succeeded(&name)).await;
+    let status = until_within("the switchover", TIMEOUT, || switchover_succeeded(&name)).await;
     assert_eq!(read_only(OLD).await, "1", "the old primary must be running and read-only: {status}");
 
-    until("the evicted pod to terminate", TIMEOUT, ended).await;
+    until_within("the evicted pod to terminate", TIMEOUT, ended).await;
     assert!(writers.acknowledged(200, TIMEOUT).await, "writes must continue without the evicted pod");
     let after = get(&["mysqlcluster", CLUSTER]).await["status"].clone();
     let epoch = |status: &Value| status["epoch"].as_u64().unwrap_or_default();

@@ -7,12 +7,13 @@ use baton::{
     core::model::id::ServerAddr,
     testing::{
         history::{History, Verdict},
+        wait::until_within,
         writers::{Config, Writers, check},
     },
 };
 use serde_json::Value;
 
-use super::environment::{Node, SERVICE, cluster, endpoints, get, kubectl, operators, run, until};
+use super::environment::{Node, SERVICE, cluster, endpoints, get, kubectl, operators, run};
 
 /// Timeout for another server to become writable.
 const WRITABLE_DEADLINE: Duration = Duration::from_secs(30);
@@ -99,7 +100,7 @@ pub async fn kill_primary(node: &Node) {
     assert!(written.is_some(), "no other server confirmed a write: {}", cluster().await["status"]);
 
     let epoch = before["epoch"].as_u64().unwrap_or_default() + 1;
-    let record = until("the failover", COMPLETE_DEADLINE, || finished(epoch)).await;
+    let record = until_within("the failover", COMPLETE_DEADLINE, || finished(epoch)).await;
     let new = cluster().await["status"]["primary"].as_str().unwrap().to_owned();
     assert_ne!(new, old);
     assert_eq!(record["status"]["newPrimary"], new);
@@ -110,14 +111,14 @@ pub async fn kill_primary(node: &Node) {
     let history = writers.stop().await;
     assert_no_lost_writes(&history, &config, &new).await;
 
-    match until("the old primary's return", COMPLETE_DEADLINE, || returned(&old)).await {
+    match until_within("the old primary's return", COMPLETE_DEADLINE, || returned(&old)).await {
         Fate::Replica => {
             let old = old.parse().unwrap();
             let complete = || async {
                 let verdict = check(&config, &old, &history).await.map_err(|error| error.to_string())?;
                 if verdict.lost.is_empty() { Ok(()) } else { Err(format!("{} rows are missing", verdict.lost.len())) }
             };
-            until("the old primary to have every confirmed row", COMPLETE_DEADLINE, complete).await;
+            until_within("the old primary to have every confirmed row", COMPLETE_DEADLINE, complete).await;
         }
         // The old primary has errant transactions that were never confirmed to a client.
         Fate::Quarantined => {

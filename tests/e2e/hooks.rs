@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use baton::testing::wait::until_within;
 use serde_json::{Value, json};
 
 use super::{
-    environment::{NAMESPACE, Node, attempt, chart, get, install, kubectl, run, until},
+    environment::{NAMESPACE, Node, attempt, chart, get, install, kubectl, run},
     replicas::{LEADER_DEADLINE, two_operators},
 };
 
@@ -32,7 +33,7 @@ async fn set_hook(node: &Node, on: &str, policy: &str, job: Value) {
         if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
     };
     // The chart's admission policy rejects hooks while Jobs are disabled, and for a moment after they are enabled.
-    until("the admission policy to accept the hook", TIMEOUT, written).await;
+    until_within("the admission policy to accept the hook", TIMEOUT, written).await;
     node.healthy().await;
 }
 
@@ -47,7 +48,7 @@ async fn switch_over() -> Value {
         let ended = ["Succeeded", "Refused", "RolledBack", "Failed"].iter().any(|end| status["phase"] == *end);
         if ended { Ok(status) } else { Err(status.to_string()) }
     };
-    until("the switchover to finish", OVER, over).await
+    until_within("the switchover to finish", OVER, over).await
 }
 
 /// Returns the record's first hook run if the status field at the JSON pointer `place` equals `end`.
@@ -73,16 +74,16 @@ async fn hook_with_missing_image_times_out_and_reports_the_image() {
     let node = Node::take().await;
     install(&chart(), &["jobs.enabled=true"]).await;
     // Wait for the rollout, because a leader from before the upgrade cannot create Jobs.
-    until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
+    until_within("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
 
     let missing = json!({ "image": IMAGE });
     set_hook(&node, "PostPrimaryFailover", "Ignore", missing.clone()).await;
     let status = switch_over().await;
     assert_eq!(status["phase"], "Succeeded", "{status}");
     let record = status["record"].as_str().unwrap();
-    let hook_run = until("the MysqlFailover to succeed", TIMEOUT, || ran(record, "/phase", "Succeeded")).await;
+    let hook_run = until_within("the MysqlFailover to succeed", TIMEOUT, || ran(record, "/phase", "Succeeded")).await;
     assert_ne!(hook_run["outcome"], "Failed", "the MysqlFailover must not wait for the hook: {hook_run}");
-    let hook_run = until("the hook to finish", TIMEOUT, || ran(record, "/hooks/0/outcome", "Failed")).await;
+    let hook_run = until_within("the hook to finish", TIMEOUT, || ran(record, "/hooks/0/outcome", "Failed")).await;
     assert!(names_the_image(&hook_run), "the hook's message does not name the image: {hook_run}");
 
     set_hook(&node, "PreSwitchover", "Abort", missing).await;
@@ -90,7 +91,7 @@ async fn hook_with_missing_image_times_out_and_reports_the_image() {
     assert_eq!(status["phase"], "Refused", "{status}");
     assert!(names_the_image(&status), "the MysqlSwitchover's message does not name the image: {status}");
 
-    until("all hook pods to stop", TIMEOUT, no_hook_pod_running).await;
+    until_within("all hook pods to stop", TIMEOUT, no_hook_pod_running).await;
     remove_hooks(&node).await;
 }
 
@@ -98,13 +99,13 @@ async fn hook_with_missing_image_times_out_and_reports_the_image() {
 async fn hook_output_is_stored_in_the_record() {
     let node = Node::take().await;
     install(&chart(), &["jobs.enabled=true"]).await;
-    until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
+    until_within("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
 
     let job = json!({ "image": "localhost/baton:dev", "args": ["--version"] });
     set_hook(&node, "PostPrimaryFailover", "Ignore", job).await;
     let status = switch_over().await;
     let record = status["record"].as_str().unwrap();
-    let hook_run = until("the hook to finish", TIMEOUT, || ran(record, "/hooks/0/outcome", "Succeeded")).await;
+    let hook_run = until_within("the hook to finish", TIMEOUT, || ran(record, "/hooks/0/outcome", "Succeeded")).await;
     let printed = hook_run["message"].as_str().unwrap_or_default();
     assert!(printed.starts_with("baton ") && printed.contains(env!("CARGO_PKG_VERSION")), "{hook_run}");
     remove_hooks(&node).await;

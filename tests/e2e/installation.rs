@@ -3,11 +3,11 @@
 
 use std::{path::Path, time::Duration};
 
-use baton::testing::folder::Folder;
+use baton::testing::{folder::Folder, wait::until_within};
 use serde_json::{Value, json};
 
 use super::environment::{
-    NAMESPACE, Node, RELEASE, chart, cluster, get, install, keep_records, kubectl, operators, run, until,
+    NAMESPACE, Node, RELEASE, chart, cluster, get, install, keep_records, kubectl, operators, run,
 };
 
 const CRD: &str = "mysqlclusters.mysql.baton.dev";
@@ -50,7 +50,7 @@ async fn upgrade_updates_crds_and_settings_without_a_failover() {
         let seconds = lease["spec"]["leaseDurationSeconds"].as_u64();
         if seconds == Some(6) { Ok(()) } else { Err(lease["spec"].to_string()) }
     };
-    until("the Lease of the new tier", Duration::from_secs(120), taken).await;
+    until_within("the Lease of the new tier", Duration::from_secs(120), taken).await;
     node.healthy().await;
     assert_eq!(identity().await, before);
     for pod in operators().await {

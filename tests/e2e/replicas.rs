@@ -3,6 +3,7 @@
 
 use std::{process::Stdio, time::Duration};
 
+use baton::testing::wait::until_within;
 use serde_json::Value;
 use tokio::{
     io::{AsyncBufReadExt, BufReader, Lines},
@@ -10,7 +11,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::environment::{NAMESPACE, Node, RELEASE, attempt, cluster, keep_records, kubectl, leader, operators, until};
+use super::environment::{NAMESPACE, Node, RELEASE, attempt, cluster, keep_records, kubectl, leader, operators};
 
 /// Timeout for a change of leader.
 pub const LEADER_DEADLINE: Duration = Duration::from_secs(120);
@@ -59,7 +60,8 @@ pub async fn two_operators() -> Result<(Vec<String>, String), String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_two_replicas_leads_and_both_are_ready() {
     let _node = Node::take().await;
-    let (pods, leader) = until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
+    let (pods, leader) =
+        until_within("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
     for pod in &pods {
         let path = format!("/api/v1/namespaces/{NAMESPACE}/pods/{pod}:8080/proxy");
         for probe in ["healthz", "readyz"] {
@@ -75,7 +77,7 @@ async fn one_of_two_replicas_leads_and_both_are_ready() {
 #[tokio::test(flavor = "multi_thread")]
 async fn terminated_leader_releases_the_lease() {
     let node = Node::take().await;
-    let (_, old) = until("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
+    let (_, old) = until_within("two operator replicas, one of them the leader", LEADER_DEADLINE, two_operators).await;
     let before = cluster().await["status"].clone();
     let mut holders = Holders::watch();
     assert_eq!(holders.next().await, old);
@@ -94,7 +96,7 @@ async fn terminated_leader_releases_the_lease() {
         if wanted == seen { Ok(()) } else { Err(format!("{seen} of {wanted}")) }
     };
     keep_records(7).await;
-    until("the new leader to observe the spec change", LEADER_DEADLINE, generation).await;
+    until_within("the new leader to observe the spec change", LEADER_DEADLINE, generation).await;
     node.healthy().await;
     let after = cluster().await["status"].clone();
     assert_eq!((&after["primary"], &after["epoch"]), (&before["primary"], &before["epoch"]), "no failover");

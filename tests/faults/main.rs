@@ -68,7 +68,8 @@ fn all() -> Vec<Scenario> {
     all
 }
 
-/// Scenarios of `make test`: each kind of fault once, and the MariaDB cases that docs/versions.md names.
+/// Scenarios of `make test-all`: each kind of fault once, and the MariaDB cases that docs/versions.md names.
+/// dev/test/gate.txt names those of `make test`.
 mod gate {
     macro_rules! scenarios {
         ($($test:ident: $name:literal,)*) => {$(

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use baton::testing::wait::{Wait, ensure};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -17,21 +18,13 @@ impl Testbed {
         holds: impl AsyncFn(&Self) -> anyhow::Result<bool>,
     ) -> anyhow::Result<u128> {
         let started = Instant::now();
-        loop {
-            let found = holds(self).await;
-            if matches!(found, Ok(true)) {
-                return Ok(started.elapsed().as_millis());
-            }
-            if started.elapsed() > bound {
-                let why = found.err().map(|error| format!(": {error:#}")).unwrap_or_default();
-                let mut state = self.kubernetes.state_of(SHOP).await;
-                if let Some(record) = self.records().await?.last() {
-                    state.push_str(&format!("; last MysqlFailover: {} {}", record["phase"], record["message"]));
-                }
-                bail!("timed out after {} s waiting for {what}{why}; {state}; {}", bound.as_secs(), self.logs());
-            }
-            sleep(Duration::from_millis(100)).await;
+        let check = async || ensure(holds(self).await.map_err(|error| format!("{error:#}"))?, "");
+        let Err(late) = Wait::new(what, bound).until(check).await else { return Ok(started.elapsed().as_millis()) };
+        let mut state = self.kubernetes.state_of(SHOP).await;
+        if let Some(record) = self.records().await?.last() {
+            state.push_str(&format!("; last MysqlFailover: {} {}", record["phase"], record["message"]));
         }
+        bail!("{late}; {state}; {}", self.logs())
     }
 
     /// Waits until the `FailoverReady` condition predicts that this server would be promoted.

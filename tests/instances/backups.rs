@@ -48,6 +48,31 @@ pub fn find_drop(cluster: &Cluster, name: &str) -> String {
     found.split(' ').next().unwrap().to_owned()
 }
 
+/// Gives the cluster a repository on a volume, and waits until it can be restored.
+pub fn back_up_to_a_volume(cluster: &Cluster) {
+    let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
+    cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }));
+    let volume = json!({ "claimName": "backups" });
+    cluster.patch(&json!({ "backup": { "volume": volume, "archive": { "interval": "2s" } } }));
+    cluster.wait("an open range", is_protected);
+}
+
+/// Drops the writers' table and deletes the cluster. Asserts that the volume alone restores every confirmed row.
+pub fn restore_to_before_a_drop(cluster: &Cluster) {
+    cluster.writes();
+    cluster.stop_writers();
+    cluster.sql(cluster.primary(), "DROP TABLE app.writes");
+    let (drop, history) = (find_drop(cluster, "app.writes"), cluster.status()["backup"]["history"].take());
+    cluster.kubectl(&["delete", "mysqlcluster", "shop", "--cascade=foreground"]);
+    cluster.kubectl(&["delete", "pvc", "--selector=mysql.baton.dev/instance"]);
+    let mut spec = small_spec(&json!({ "count": 1 }));
+    spec["restore"] = json!({ "volume": { "claimName": "backups" }, "history": history, "to": { "beforeGtid": drop } });
+    cluster.create(&spec);
+    cluster.wait("the restore", |it| it["status"]["restore"]["phase"] == "Succeeded");
+    cluster.settle();
+    cluster.assert_no_row_is_lost();
+}
+
 #[test]
 fn bucket_alone_restores_the_confirmed_rows_from_just_before_a_drop() {
     let storage = RUNTIME.block_on(Storage::start_at(NODE)).unwrap();

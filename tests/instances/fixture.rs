@@ -10,12 +10,13 @@ pub mod sites;
 
 use std::{cell::RefCell, time::Instant};
 
+pub use baton::testing::wait::ensure;
 use serde_json::{Value, json};
 
 use self::commands::{attempt, run};
 pub use self::{
     load::Load,
-    observe::{condition, ensure, holds, items, stays, text, until},
+    observe::{condition, holds, items, stays, text, until},
 };
 
 pub const MYSQL_8_0: &str = "localhost/mysql:8.0";
@@ -60,6 +61,11 @@ impl Cluster {
         operator.unwrap_or_else(|error| panic!("the operator is not installed; run dev/test.sh instances: {error}"));
         let namespace = format!("{topic}-{}", std::process::id());
         run("kubectl", &["create", "namespace", &namespace], "");
+        Self::in_namespace(namespace)
+    }
+
+    /// Uses an empty namespace that exists.
+    pub fn in_namespace(namespace: String) -> Self {
         Self { namespace, attended: true, load: RefCell::default(), case_began: RefCell::new(Instant::now()) }
     }
 
@@ -186,6 +192,10 @@ impl Cluster {
         let logs = ["logs", "--prefix", "--ignore-errors", "--selector"];
         show(own, &[&logs[..], &["mysql.baton.dev/cluster=shop", "--all-containers", "--tail=40"]].concat());
         show(OPERATOR_NAMESPACE, &["get", "pods"]);
+        show(
+            OPERATOR_NAMESPACE,
+            &[&logs[..], &["app.kubernetes.io/instance=baton", "--previous", "--tail=30"]].concat(),
+        );
         let operators = [&logs[..], &["app.kubernetes.io/instance=baton", "--tail=3000"]].concat();
         let log = attempt("kubectl", &[&["--namespace", OPERATOR_NAMESPACE], &operators[..]].concat(), "");
         let log = log.unwrap_or_else(|error| error);

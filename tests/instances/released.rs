@@ -1,14 +1,14 @@
-//! Upgrades an installation of release 0b8b100 with Helm, while it runs a cluster with backups under writers.
+//! Upgrades an installation of a release with Helm, while it runs a cluster with backups under writers.
 
 use baton::api::mysql_cluster::instances::names::ANNOTATION_RESTART;
 use serde_json::json;
 
 use crate::{
-    backups::{find_drop, is_protected},
+    backups::{back_up_to_a_volume, is_protected, restore_to_before_a_drop},
     fixture::{
         Cluster, OPERATOR_NAMESPACE,
         commands::{path, run},
-        small_spec, stays, text,
+        stays, text,
     },
 };
 
@@ -21,11 +21,7 @@ fn manager_image(cluster: &Cluster, instance: &str) -> String {
 fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     let cluster = Cluster::start("released", &json!({}));
     cluster.case("the release backs the cluster up");
-    let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
-    cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }));
-    let volume = json!({ "claimName": "backups" });
-    cluster.patch(&json!({ "backup": { "volume": volume, "archive": { "interval": "2s" } } }));
-    cluster.wait("an open range", is_protected);
+    back_up_to_a_volume(&cluster);
     assert_eq!(manager_image(&cluster, "shop-1"), "localhost/baton:released");
 
     cluster.case("the upgrade restarts no database");
@@ -50,16 +46,5 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     cluster.wait("the same range", is_protected);
 
     cluster.case("the backup of the release and the archive of both versions restore every confirmed row");
-    cluster.writes();
-    cluster.stop_writers();
-    cluster.sql(&cluster.primary(), "DROP TABLE app.writes");
-    let (drop, history) = (find_drop(&cluster, "app.writes"), cluster.status()["backup"]["history"].take());
-    cluster.kubectl(&["delete", "mysqlcluster", "shop", "--cascade=foreground"]);
-    cluster.kubectl(&["delete", "pvc", "--selector=mysql.baton.dev/instance"]);
-    let mut spec = small_spec(&json!({ "count": 1 }));
-    spec["restore"] = json!({ "volume": volume, "history": history, "to": { "beforeGtid": drop } });
-    cluster.create(&spec);
-    cluster.wait("the restore", |it| it["status"]["restore"]["phase"] == "Succeeded");
-    cluster.settle();
-    cluster.assert_no_row_is_lost();
+    restore_to_before_a_drop(&cluster);
 }

@@ -2,7 +2,11 @@
 
 use serde_json::json;
 
-use crate::fixture::{Cluster, ensure, stays, until};
+use crate::fixture::{
+    API_VERSION, Cluster,
+    commands::{RUNTIME, record},
+    ensure, items, stays, until,
+};
 
 #[test]
 fn broken_replicas_are_replaced_and_their_claims_retained() {
@@ -15,9 +19,12 @@ fn broken_replicas_are_replaced_and_their_claims_retained() {
     let errant = cluster.replicas().remove(0);
     // The operator may make the replica read-only again between the two statements.
     let write = "SET GLOBAL super_read_only = OFF; CREATE DATABASE errant; SET GLOBAL super_read_only = ON";
+    let revisions = record(&cluster.namespace, API_VERSION, "MysqlCluster", "shop");
     until("the errant transaction", || cluster.try_sql(&errant, write));
-    cluster.problem(&errant, "ErrantTransactions");
     cluster.wait_for_replacement(&errant);
+    let shown = RUNTIME.block_on(revisions.values("/status/instances")).unwrap();
+    let mut entries = shown.iter().flat_map(items).filter(|it| it["name"] == errant);
+    assert!(entries.any(|it| it["problem"]["reason"] == "ErrantTransactions"), "{shown:?}");
     cluster.assert_retained(&errant, "ErrantTransactions");
     cluster.on_volume(&errant, &["test", "-d", "data/errant"]);
 

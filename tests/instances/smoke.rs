@@ -1,24 +1,18 @@
-//! The test of the gate: a short manifest gives a cluster that an application can use, and that survives the loss of a node.
+//! A short manifest gives a cluster that an application can use, and that survives the loss of a node.
 
 use std::collections::BTreeSet;
 
-use baton::testing::writers::Config;
+use baton::testing::{wait::equal, writers::Config};
 use serde_json::json;
 
-use crate::fixture::{Cluster, ensure, holds, nodes::worker, small_spec, until};
+use crate::fixture::{Cluster, ensure, holds, items, nodes::worker, small_spec, text, until};
 
 #[test]
 fn short_manifest_gives_a_cluster_that_survives_the_loss_of_a_node() {
     let cluster = Cluster::on_workers("smoke");
     cluster.case("three durable servers with verified TLS");
     cluster.create(&small_spec(&json!({ "storage": { "className": "node" } })));
-    cluster.apply_resource("MysqlDatabase", "app", &json!({ "clusterName": "shop" }));
-    let grant = json!({ "database": "app", "privileges": ["SELECT", "INSERT", "DELETE", "CREATE"] });
-    cluster.apply_resource(
-        "MysqlUser",
-        "app",
-        &json!({ "clusterName": "shop", "secretName": "app", "grants": [grant] }),
-    );
+    declare_account(&cluster);
     cluster.settle();
     cluster.wait("three zones", |object| holds(object, "SurvivesNodeLoss") && holds(object, "SurvivesZoneLoss"));
     cluster.wait("TlsVerified", |object| holds(object, "TlsVerified"));
@@ -34,15 +28,7 @@ fn short_manifest_gives_a_cluster_that_survives_the_loss_of_a_node() {
     });
 
     cluster.case("the Secret of a MysqlUser logs in");
-    for plural in ["mysqldatabases", "mysqlusers"] {
-        until(plural, || {
-            cluster.get(plural, "app").and_then(|it| ensure(holds(&it, "Ready"), it["status"].to_string()))
-        });
-    }
-    let secret = cluster.secret("app");
-    assert_eq!(secret["host"], format!("shop.{}.svc", cluster.namespace));
-    assert_eq!(until("the login", || cluster.log_in(&secret)), "app@%");
-    cluster.start_writers_with(Config { password: secret["password"].clone(), ..cluster.light_load() });
+    start_writers_with_declared_account(&cluster);
 
     cluster.case("the primary's node loses power, and the primary returns as a replica");
     // A busy machine may have caused a failover, whose cooldown would block the next one.
@@ -60,10 +46,38 @@ fn short_manifest_gives_a_cluster_that_survives_the_loss_of_a_node() {
     cluster.assert_no_row_is_lost();
 }
 
-/// Waits until `shop` routes to the primary, and `shop-replicas` to the replicas.
-fn wait_for_routing(cluster: &Cluster) {
-    for (service, instances) in [("shop", vec![cluster.primary()]), ("shop-replicas", cluster.replicas())] {
-        let addresses: BTreeSet<_> = instances.iter().map(|instance| cluster.address(instance)).collect();
-        cluster.wait_equal(service, &addresses, || cluster.endpoints(service));
+/// Applies the `MysqlDatabase` and the `MysqlUser` of the writers.
+pub fn declare_account(cluster: &Cluster) {
+    cluster.apply_resource("MysqlDatabase", "app", &json!({ "clusterName": "shop" }));
+    let grant = json!({ "database": "app", "privileges": ["SELECT", "INSERT", "DELETE", "CREATE"] });
+    cluster.apply_resource(
+        "MysqlUser",
+        "app",
+        &json!({ "clusterName": "shop", "secretName": "app", "grants": [grant] }),
+    );
+}
+
+/// Checks that the Secret of that user logs in with verified TLS, and starts the writers with it.
+pub fn start_writers_with_declared_account(cluster: &Cluster) {
+    for plural in ["mysqldatabases", "mysqlusers"] {
+        until(plural, || {
+            cluster.get(plural, "app").and_then(|it| ensure(holds(&it, "Ready"), it["status"].to_string()))
+        });
     }
+    let secret = cluster.secret("app");
+    assert_eq!(secret["host"], format!("shop.{}.svc", cluster.namespace));
+    assert_eq!(until("the login", || cluster.log_in(&secret)), "app@%");
+    cluster.start_writers_with(Config { password: secret["password"].clone(), ..cluster.light_load() });
+}
+
+/// Waits until `shop` routes to the primary, and `shop-replicas` to the replicas.
+pub fn wait_for_routing(cluster: &Cluster) {
+    until("the endpoints of the Services", || {
+        let status = cluster.status();
+        let addresses = items(&status["instances"]).iter().map(|it| text(&it["address"]));
+        let (primary, replicas): (BTreeSet<_>, _) = addresses.partition(|address| status["primary"] == *address);
+        ensure(primary.len() == 1, "no instance is the primary")?;
+        equal(&cluster.endpoints("shop"), &primary)?;
+        equal(&cluster.endpoints("shop-replicas"), &replicas)
+    });
 }

@@ -14,11 +14,12 @@ use baton::{
         series::Series,
         servers::{self, Account},
         topology::{Options, Topology, eventually},
+        wait::{equal, until},
     },
 };
 use mysql_async::{Conn, prelude::Queryable};
 
-use super::setup::{Acts, options};
+use super::setup::{AMPLE_MS, Acts, options};
 
 async fn topology(series: Series, acks: Option<u32>) -> Topology {
     let options = Options { semi_sync_acks: acks, heartbeat_ms: Some(500), ..Options::new(series, 2) };
@@ -78,7 +79,7 @@ async fn drained(acts: &Acts, topology: &Topology, index: usize) -> Box<Observat
     let stopped = acts.act(addr, Action::StopReceiver).await;
     assert_ne!(stopped.channels[0].receiver, Receiver::Running);
     let set = stopped.channels[0].received.clone();
-    acts.act(addr, Action::WaitApplied { set, wait_ms: 3000 }).await
+    acts.act(addr, Action::WaitApplied { set, wait_ms: AMPLE_MS }).await
 }
 
 async fn promotes(series: Series) {
@@ -102,14 +103,14 @@ async fn promoted(series: Series, semi_sync: bool) {
     let sibling = drained(&acts, &topology, 2).await;
     assert!(winner.executed.contains(&sibling.total()));
 
-    acts.act(&addrs[1], Action::Claim { epoch: Epoch(5), valid_ms: 4000 }).await;
+    acts.act(&addrs[1], Action::Claim { epoch: Epoch(5), valid_ms: AMPLE_MS }).await;
     if semi_sync {
         acts.act(&addrs[1], Action::SemiSyncSource { on: true, wait_count: 1 }).await;
     }
     let repoint = Action::Repoint { source: addrs[1].clone(), semi_sync: semi_sync.then_some(true) };
     acts.act(&addrs[2], repoint).await;
     let old_primary = Some(addrs[0].clone());
-    let fenced = acts.act(&addrs[1], Action::WriteEpoch { epoch: Epoch(5), old_primary, wait_ms: 4000 }).await;
+    let fenced = acts.act(&addrs[1], Action::WriteEpoch { epoch: Epoch(5), old_primary, wait_ms: AMPLE_MS }).await;
     assert!(!fenced.settings.writable(), "the epoch is written before clients can write");
     let open = acts.act(&addrs[1], Action::Unfence).await;
     assert!(open.settings.writable());
@@ -122,7 +123,7 @@ async fn promoted(series: Series, semi_sync: bool) {
     let epochs = topology.servers[2].value("SELECT MAX(epoch) FROM baton.epoch").await.unwrap();
     assert_eq!(epochs, "5");
 
-    let late = acts.try_act(&addrs[1], Action::Claim { epoch: Epoch(4), valid_ms: 1000 }).await;
+    let late = acts.try_act(&addrs[1], Action::Claim { epoch: Epoch(4), valid_ms: AMPLE_MS }).await;
     assert!(matches!(late, Err(ActionError::Precondition { .. })), "{late:?}");
 }
 
@@ -137,8 +138,9 @@ async fn unfence_needs_promotion_lock_and_unexpired_deadline(series: Series) {
     let acts = Acts::new(options());
     let addr = topology.servers[1].addr();
     acts.act(addr, Action::StopReceiver).await;
-    // The validity must be long enough to take the lock on a busy machine.
-    acts.act(addr, Action::Claim { epoch: Epoch(1), valid_ms: 2000 }).await;
+    // On a busy machine the validity can end before the lock is taken. A slow sleep only moves further past the deadline.
+    let claim = async || acts.try_act(addr, Action::Claim { epoch: Epoch(1), valid_ms: 2000 }).await;
+    until("the promotion lock", async || claim().await.map_err(|error| error.to_string())).await;
     tokio::time::sleep(Duration::from_millis(2200)).await;
     let late = acts.try_act(addr, Action::Unfence).await;
     assert!(matches!(late, Err(ActionError::Precondition { .. })), "{late:?}");
@@ -174,7 +176,10 @@ async fn fence_confirms_no_waiting_commit(series: Series) {
             client.query_drop(format!("INSERT INTO app.writes (writer, sequence) VALUES (8, {sequence})")).await
         }));
     }
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    // Only the leader of a commit group shows the wait for an ACK. The other commit is in its group or queued behind it.
+    let committing = "SELECT CONCAT(COUNT(*), ' ', MAX(STATE LIKE '%semi-sync ACK%')) FROM information_schema.PROCESSLIST \
+        WHERE INFO LIKE 'INSERT%' AND STATE RLIKE 'semi-sync ACK|handler commit|query end'";
+    until("two waiting commits", async || equal(&topology.servers[0].value(committing).await.unwrap(), "2 1")).await;
     assert!(stuck.iter().all(|commit| !commit.is_finished()), "the commits must wait for a semi-sync ACK");
     let fenced = acts.act(&addrs[0], Action::Fence).await;
     assert!(fenced.settings.offline_mode && fenced.settings.super_read_only);

@@ -1,5 +1,5 @@
 //! Tests the archiver, the backup Job and the restore as processes, with real servers and a real S3 service. The tests
-//! take the part of the operator. The gate runs only this file.
+//! take the part of the operator.
 
 mod benchmark;
 mod faults;
@@ -17,12 +17,11 @@ mod truth;
 use baton::{
     backup::{plan::Target, protocol::Need},
     on_series,
-    testing::{series::Series, servers::Account},
+    testing::{series::Series, servers::Account, wait::until},
 };
 use mysql_async::prelude::Queryable;
 
 use self::lab::{CHECKSUMS, Lab, executed};
-use crate::instance::pod::until;
 
 on_series! {
     restore_before_a_drop_has_exactly_the_confirmed_transactions: Mysql80 Mysql84;

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use baton::testing::wait::Wait;
 use baton::{
     core::{
         failover::recovery::{JobReservation, Recovery},
@@ -150,16 +151,10 @@ impl ClusterTask {
     /// Waits until the cluster's status satisfies `holds`, and returns how long that took.
     pub(crate) async fn until(&self, what: &str, holds: impl Fn(&ClusterView) -> bool) -> Duration {
         let started = Instant::now();
-        while !self.view.borrow().as_ref().is_some_and(&holds) {
-            let late = started.elapsed() > Duration::from_secs(120);
-            assert!(
-                !late,
-                "timed out waiting for the cluster to be {what}: {:#?}\n{:?}",
-                self.view.borrow(),
-                self.world.acts.lock().unwrap()
-            );
-            sleep(Duration::from_millis(20)).await;
-        }
+        let wait = Wait::new(what, Duration::from_secs(120)).every(Duration::from_millis(20));
+        let waited = wait.until(async || self.view.borrow().as_ref().is_some_and(&holds)).await;
+        waited
+            .unwrap_or_else(|late| panic!("{late}: {:#?}\n{:?}", self.view.borrow(), self.world.acts.lock().unwrap()));
         started.elapsed()
     }
 }

@@ -1,5 +1,5 @@
 //! Tests the library of the live import with real servers. The source's account has only the privileges of an RDS
-//! administrator. The gate runs only this file.
+//! administrator.
 
 mod benchmark;
 mod comparison;

@@ -20,11 +20,12 @@ use baton::{
         folder::Folder,
         process::{Signal, run},
         series::Series,
+        wait::until,
     },
 };
 use mysql_async::prelude::Queryable;
 
-use self::pod::{Authority, BATON, Pod, SERVER_NAME, config, until};
+use self::pod::{Authority, BATON, Pod, SERVER_NAME, config};
 
 on_series! {
     instances_go_from_empty_volumes_to_a_safe_shutdown: Mysql80 Mysql84;

@@ -21,6 +21,7 @@ use baton::{
         process::run,
         series::Series,
         topology::{Options, Topology, eventually},
+        wait::{Wait, equal, until},
     },
 };
 use tokio::{
@@ -62,15 +63,15 @@ impl Watched {
     pub(crate) async fn until(&mut self, wanted: impl Fn(&ProbeResult) -> bool) -> (ProbeResult, Duration, Duration) {
         let started = Instant::now();
         let (mut last, mut gap) = (started, Duration::ZERO);
-        loop {
+        let check = async || {
             let look = self.next().await;
             gap = gap.max(last.elapsed());
             last = Instant::now();
-            if wanted(&look) {
-                return (look, started.elapsed(), gap);
-            }
-            assert!(started.elapsed() < Duration::from_secs(120), "{look:?}");
-        }
+            if wanted(&look) { Ok(look) } else { Err(format!("{look:?}")) }
+        };
+        let look =
+            Wait::new("a probe result", Duration::from_secs(120)).every(Duration::ZERO).until(check).await.unwrap();
+        (look, started.elapsed(), gap)
     }
 }
 
@@ -309,9 +310,7 @@ async fn each_tls_mode_encrypts_and_verifies_as_specified() {
         acts.act(server.addr(), Action::Look).await;
         assert_eq!(server.value(sessions).await.unwrap(), encrypted, "{mode:?}");
         drop(acts);
-        while server.value(sessions).await.unwrap() != "0" {
-            sleep(Duration::from_millis(20)).await;
-        }
+        until("the end of the session", async || equal(&server.value(sessions).await.unwrap(), "0")).await;
     }
     let kind = async |reach: Reach, addr: &ServerAddr| {
         let failed = Acts::new(reach).try_act(addr, Action::Look).await;
@@ -395,7 +394,7 @@ async fn semi_sync_settings_are_as_new_as_read_only(series: Series) {
     let topology = Topology::start(&Options { semi_sync_acks: Some(1), ..Options::new(series, 1) }).await.unwrap();
     let replica = &topology.servers[1];
     let mut watched = Watched::start(replica.addr(), options(), ProbeSchedule { held: false, ..pace(20) });
-    watched.next().await.unwrap();
+    watched.until(Result::is_ok).await.0.unwrap();
     for promoted in [true, false, true] {
         let (on, off) = (u8::from(promoted), u8::from(!promoted));
         replica.query(&series.words(&format!("SET GLOBAL rpl_semi_sync_source_enabled = {on}"))).await.unwrap();

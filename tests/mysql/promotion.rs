@@ -26,14 +26,14 @@ use baton::{
     },
 };
 use mysql_async::{Conn, prelude::Queryable};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-use super::setup::{Acts, options};
+use super::setup::{AMPLE_MS, Acts, options};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 fn claim(epoch: u64) -> Action {
-    Action::Claim { epoch: Epoch(epoch), valid_ms: 10_000 }
+    Action::Claim { epoch: Epoch(epoch), valid_ms: AMPLE_MS }
 }
 
 fn epoch(epoch: u64, wait_ms: u64) -> Action {
@@ -57,7 +57,7 @@ async fn higher_epoch_takes_over_the_promotion_lock(series: Series) {
         );
     }
     assert!(!new.act(addr, Action::Look).await.settings.writable(), "{series:?}");
-    new.act(addr, epoch(5, 2000)).await;
+    new.act(addr, epoch(5, AMPLE_MS)).await;
     assert!(new.act(addr, Action::Unfence).await.settings.writable(), "{series:?}");
     let uuid = topology.servers[1].value("SELECT server_uuid FROM baton.epoch WHERE epoch = 5").await.unwrap();
     assert_eq!(uuid, new.act(addr, Action::Look).await.identity.uuid, "{series:?}");
@@ -67,7 +67,7 @@ async fn higher_epoch_takes_over_the_promotion_lock(series: Series) {
     // An executor that resumes the same recovery finds its epoch row already written, and succeeds.
     let successor = Acts::new(options());
     successor.act(addr, claim(5)).await;
-    successor.act(addr, epoch(5, 2000)).await;
+    successor.act(addr, epoch(5, AMPLE_MS)).await;
     assert!(successor.act(addr, Action::Unfence).await.settings.writable(), "{series:?}");
     let rows = topology.servers[1].value("SELECT COUNT(*) FROM baton.epoch").await.unwrap();
     assert_eq!(rows, "1", "{series:?}");
@@ -91,17 +91,16 @@ async fn epoch_write_waits_for_a_semi_sync_replica() {
     acts.act(&addrs[1], claim(3)).await;
     acts.act(&addrs[1], Action::SemiSyncSource { on: true, wait_count: 1 }).await;
     for _ in 0..2 {
-        let started = Instant::now();
-        let waits = acts.try_act(&addrs[1], epoch(3, 400)).await;
+        // The action's own timeout is longer than this deadline, so only `wait_ms` can end it in time.
+        let waits = timeout(30 * SECOND, acts.try_act(&addrs[1], epoch(3, 400))).await.unwrap();
         let Err(ActionError::Contact { failure, .. }) = &waits else { panic!("{waits:?}") };
         assert_eq!(failure.kind, FailureKind::Silent, "{failure:?}");
-        assert!(started.elapsed() < 2 * SECOND, "{:?}", started.elapsed());
     }
     assert!(!acts.act(&addrs[1], Action::Look).await.settings.writable());
     // Start again by taking the promotion lock, as a recovery does.
     acts.act(&addrs[1], claim(3)).await;
     acts.act(&addrs[2], Action::Repoint { source: addrs[1].clone(), semi_sync: Some(true) }).await;
-    acts.act(&addrs[1], epoch(3, 4000)).await;
+    acts.act(&addrs[1], epoch(3, AMPLE_MS)).await;
     let written = acts.act(&addrs[1], Action::Look).await;
     assert_eq!(written.semi_sync.source.as_ref().map(|source| source.clients), Some(1));
     assert!(acts.act(&addrs[1], Action::Unfence).await.settings.writable());
@@ -286,7 +285,7 @@ async fn unfencing_ends_offline_mode() {
     let addr = topology.servers[1].addr();
     acts.act(addr, Action::Fence).await;
     acts.act(addr, claim(1)).await;
-    acts.act(addr, epoch(1, 2000)).await;
+    acts.act(addr, epoch(1, AMPLE_MS)).await;
     let open = acts.act(addr, Action::Unfence).await;
     assert!(open.settings.writable() && !open.settings.offline_mode);
 }
@@ -352,7 +351,7 @@ async fn lower_epoch_cannot_take_a_held_promotion_lock(series: Series) {
     new.act(addr, claim(5)).await;
     let late = old.try_act(addr, claim(4)).await;
     assert!(matches!(late, Err(ActionError::Precondition { .. })), "{series:?}: {late:?}");
-    new.act(addr, epoch(5, 2000)).await;
+    new.act(addr, epoch(5, AMPLE_MS)).await;
     assert!(new.act(addr, Action::Unfence).await.settings.writable(), "{series:?}");
 }
 

@@ -16,13 +16,14 @@ use baton::{
         series::Series,
         servers,
         topology::{Options, Place, Topology, eventually},
+        wait::{ensure, equal, until},
     },
 };
 
 use mysql_async::prelude::Queryable;
 use tokio::time::Instant;
 
-use super::setup::{Acts, account, options};
+use super::setup::{AMPLE_MS, Acts, account, options};
 
 fn pair_options(series: Series) -> Options {
     Options { heartbeat_ms: Some(700), connect_retry_s: Some(3), ..Options::new(series, 2) }
@@ -85,16 +86,11 @@ async fn keeps_relay_logs(series: Series) {
     let acts = Acts::new(options());
     topology.servers[1].query(&series.words("STOP REPLICA SQL_THREAD")).await.unwrap();
     topology.servers[0].query("CREATE TABLE app.t (id INT PRIMARY KEY) ENGINE = InnoDB").await.unwrap();
-    let waiting = |seen: &Observation| !seen.channels[0].drained(&seen.executed);
-    let mut seen = acts.act(&addrs[1], Action::Look).await;
-    for _ in 0..100 {
-        if waiting(&seen) {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        seen = acts.act(&addrs[1], Action::Look).await;
-    }
-    assert!(waiting(&seen), "{series:?}: {:?}", seen.channels);
+    let seen = until("a transaction in the relay log", async || {
+        let seen = acts.act(&addrs[1], Action::Look).await;
+        ensure(!seen.channels[0].drained(&seen.executed), format!("{:?}", seen.channels)).map(|()| seen)
+    })
+    .await;
     let set = seen.channels[0].received.clone();
     let enforce = Action::EnforceReplicationSettings { heartbeat_ms: 500, net_timeout_s: 2 };
     for action in [repoint(&addrs[2]), Action::ForgetSource, enforce] {
@@ -104,7 +100,7 @@ async fn keeps_relay_logs(series: Series) {
     }
     acts.act(&addrs[1], Action::StopReceiver).await;
     acts.act(&addrs[1], Action::StartApplier).await;
-    let applied = acts.act(&addrs[1], Action::WaitApplied { set, wait_ms: 3000 }).await;
+    let applied = acts.act(&addrs[1], Action::WaitApplied { set, wait_ms: AMPLE_MS }).await;
     assert!(applied.channels[0].drained(&applied.executed), "{series:?}");
     topology.servers[1].query("SELECT * FROM app.t").await.unwrap();
     acts.act(&addrs[1], repoint(&addrs[0])).await;
@@ -174,17 +170,12 @@ async fn threads(series: Series) {
     assert!(acts.act(&addrs[0], Action::StartApplier).await.channels.is_empty());
 
     topology.servers[0].crash().unwrap();
-    let mut seen = acts.act(&addrs[2], Action::Look).await;
-    for _ in 0..100 {
-        // The receiver reports an error only after its first connection attempt has failed.
-        if seen.channels[0].receiver == Receiver::Connecting && seen.channels[0].receiver_error.is_some() {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        seen = acts.act(&addrs[2], Action::Look).await;
-    }
-    assert_eq!(of(&seen), (Receiver::Connecting, true), "{series:?}");
-    assert!(seen.channels[0].receiver_error.is_some(), "{series:?}: {:?}", seen.channels);
+    until("a failed connection attempt", async || {
+        let seen = acts.act(&addrs[2], Action::Look).await;
+        equal(&of(&seen), &(Receiver::Connecting, true))?;
+        ensure(seen.channels[0].receiver_error.is_some(), format!("{:?}", seen.channels))
+    })
+    .await;
     assert_eq!(of(&*acts.act(&addrs[2], Action::StopReceiver).await), (Receiver::Stopped, true), "{series:?}");
 }
 
@@ -236,15 +227,8 @@ async fn partially_received_transaction_is_discarded(series: Series) {
     topology.servers[1].query("INSERT INTO app.big (x) VALUES ('new')").await.unwrap();
     topology.caught_up(&topology.servers[2], &topology.servers[1]).await.unwrap();
     // Older versions add a GTID to `gtid_executed` shortly before its rows are visible.
-    let mut shown = String::new();
-    for _ in 0..50 {
-        shown = topology.servers[2].value("SELECT GROUP_CONCAT(x) FROM app.big").await.unwrap();
-        if !shown.is_empty() {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    assert_eq!(shown, "new", "{series:?}");
+    let rows = "SELECT GROUP_CONCAT(x) FROM app.big";
+    until("only the new row", async || equal(&topology.servers[2].value(rows).await.unwrap(), "new")).await;
     topology.replicating(&topology.servers[2]).await.unwrap();
 }
 

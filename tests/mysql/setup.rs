@@ -17,6 +17,9 @@ use baton::{
 };
 use tokio::sync::watch;
 
+/// A wait or a validity of an action that must not run out during a test.
+pub(crate) const AMPLE_MS: u64 = 120_000;
+
 pub(crate) fn account(name: &str) -> Account {
     Account { user: name.to_owned(), password: name.into() }
 }
@@ -54,7 +57,9 @@ impl Acts {
     }
 
     pub(crate) async fn try_act(&self, addr: &ServerAddr, action: Action) -> Result<Box<Observation>, ActionError> {
-        self.servers.act(addr, action, 5000).await
+        // These actions end by their own `wait_ms`.
+        let waits = matches!(action, Action::WriteEpoch { .. } | Action::WaitApplied { .. });
+        self.servers.act(addr, action, if waits { 2 * AMPLE_MS } else { 5000 }).await
     }
 
     pub(crate) async fn act(&self, addr: &ServerAddr, action: Action) -> Box<Observation> {

@@ -1,16 +1,14 @@
 //! Tests that a primary whose pod is being deleted is switched over while it is still running, and that the replica
 //! Service points only to servers that are replicating.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeMap;
 
 use baton::testing::{
     process::run,
     series::Series,
     servers::Server,
     topology::{Options, Place, Topology},
+    wait::equal,
 };
 use k8s_openapi::api::core::v1::Node;
 use kube::{
@@ -57,15 +55,7 @@ async fn are_read(fixture: &Fixture, servers: &[(&Server, bool)]) {
         (server.addr().host().to_owned(), conditions)
     };
     let wanted: BTreeMap<_, _> = servers.iter().map(endpoint).collect();
-    let started = Instant::now();
-    loop {
-        let found = endpoints(fixture).await;
-        if found == wanted {
-            return;
-        }
-        assert!(started.elapsed() < TIMEOUT, "read from {found:?}, not {wanted:?}\n{}", fixture.log_tail());
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    fixture.until("the endpoints for reads", async || equal(&endpoints(fixture).await, &wanted)).await;
 }
 
 /// Returns the endpoints of the replica Service with their conditions.

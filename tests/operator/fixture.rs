@@ -12,6 +12,7 @@ use baton::testing::{
     process::run,
     series::Series,
     topology::{Options, Place, Topology, free_port},
+    wait::{Outcome, Wait},
 };
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -277,13 +278,9 @@ impl Fixture {
         panic!("probes failed during every attempt\n{}", self.log_tail());
     }
 
-    /// Waits until `holds` returns true.
-    pub async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
-        let started = Instant::now();
-        while !holds().await {
-            assert!(started.elapsed() < TIMEOUT, "timed out waiting for: {what}\n{}", self.log_tail());
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+    /// Repeats `check` until it passes, and returns its value. A timeout shows the operator's log.
+    pub async fn until<O: Outcome>(&self, what: &str, check: impl AsyncFnMut() -> O) -> O::Value {
+        Wait::new(what, TIMEOUT).until(check).await.unwrap_or_else(|late| panic!("{late}\n{}", self.log_tail()))
     }
 }
 

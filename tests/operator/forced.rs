@@ -56,8 +56,7 @@ async fn forced_failover_succeeds_and_invalid_requests_are_refused() {
             .first()
             .map(|(_, received)| received["resourceSpans"][0]["scopeSpans"][0]["spans"].clone())
     };
-    fixture.until("a trace", async || received().is_some()).await;
-    let spans = received().unwrap();
+    let spans = fixture.until("a trace", async || received()).await;
     assert_eq!(spans[0]["name"], format!("Failover {}/shop", fixture.namespace()), "{spans:#}");
     assert!(spans.as_array().unwrap().iter().any(|span| span["name"] == format!("WriteEpoch {third}")), "{spans:#}");
 

@@ -11,6 +11,7 @@ use baton::testing::{
     servers::Account,
     storage::{KEY, KEY_ID, Storage},
     topology::{Options, Topology, eventually},
+    wait::Wait,
 };
 use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
@@ -100,19 +101,20 @@ async fn supervised(
     old: &str,
     done: impl AsyncFn(&Fixture, &Topology) -> bool,
 ) -> Vec<Value> {
-    let (began, mut seen) = (std::time::Instant::now(), Vec::new());
-    while !done(fixture, topology).await {
-        assert!(began.elapsed() < TIMEOUT, "not done: {seen:#?}\n{}", fixture.log_tail());
-        if topology.servers[0].has_ended() {
+    let revisions = fixture.kubernetes.revisions("MysqlCluster", "shop").await.unwrap();
+    let is_done = async || {
+        let is_done = done(fixture, topology).await;
+        if !is_done && topology.servers[0].has_ended() {
             topology.servers[0].restart().await.unwrap();
         }
-        let found =
-            quarantined(&fixture.cluster("shop").await, old).map_or(Value::Null, |found| found["rebuild"].clone());
-        if seen.last() != Some(&found) {
-            seen.push(found);
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        is_done
+    };
+    let waited = Wait::new("the rebuild", TIMEOUT).every(Duration::from_millis(50)).until(is_done).await;
+    let rebuild =
+        |cluster| quarantined(&serde_json::from_value(cluster).unwrap(), old).unwrap_or_default()["rebuild"].take();
+    let mut seen: Vec<_> = revisions.values("").await.unwrap().into_iter().map(rebuild).collect();
+    seen.dedup();
+    waited.unwrap_or_else(|late| panic!("{late}: {seen:#?}\n{}", fixture.log_tail()));
     seen
 }
 

@@ -37,19 +37,9 @@ async fn reaches(fixture: &Fixture, kind: &str, name: &str, reason: &str) -> Str
     condition(&object, "Ready").unwrap()["message"].as_str().unwrap().to_owned()
 }
 
-async fn until(fixture: &Fixture, what: &str, holds: impl AsyncFn() -> bool) {
-    let polling = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    let waited = tokio::time::timeout(DEADLINE, polling).await;
-    assert!(waited.is_ok(), "timed out waiting for: {what}\n{}", fixture.log_tail());
-}
-
 async fn delete(fixture: &Fixture, kind: &str, name: &str) {
     fixture.kubernetes.delete(kind, name).await.unwrap();
-    until(fixture, "deletion", async || fixture.kubernetes.get(kind, name).await.unwrap().is_none()).await;
+    fixture.until("deletion", async || fixture.kubernetes.get(kind, name).await.unwrap().is_none()).await;
 }
 
 async fn secret(fixture: &Fixture, name: &str) -> Secret {
@@ -97,7 +87,7 @@ async fn account_and_database_follow_their_objects_from_creation_to_deletion() {
     fixture.kubernetes.delete("Secret", "orders").await.unwrap();
     run("kubectl", &["-n", fixture.namespace(), "annotate", "mysqluser", "orders", "mysql.baton.dev/reconcile=1"])
         .unwrap();
-    until(&fixture, "exact grants", async || primary.query("SHOW GRANTS FOR orders").await.unwrap().len() == 2).await;
+    fixture.until("exact grants", async || primary.query("SHOW GRANTS FOR orders").await.unwrap().len() == 2).await;
     let rotated = secret(&fixture, "orders").await;
     let second = key(&rotated, "password");
     assert_ne!(first, second);
@@ -172,10 +162,10 @@ async fn refusals_name_their_cause_and_a_deletion_never_hangs_without_one() {
     }
     let retain = r#"{"spec":{"whenDeleted":"Retain"}}"#;
     run("kubectl", &["-n", fixture.namespace(), "patch", "mysqluser", "agent", "--type=merge", "-p", retain]).unwrap();
-    until(&fixture, "Retain", async || fixture.kubernetes.get(USER, "agent").await.unwrap().is_none()).await;
+    fixture.until("Retain", async || fixture.kubernetes.get(USER, "agent").await.unwrap().is_none()).await;
     assert_eq!(secret(&fixture, "agent").await.metadata.owner_references, None);
     fixture.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
-    until(&fixture, "no cluster", async || fixture.kubernetes.get(DATABASE, "scratch").await.unwrap().is_none()).await;
+    fixture.until("no cluster", async || fixture.kubernetes.get(DATABASE, "scratch").await.unwrap().is_none()).await;
 }
 
 #[tokio::test]
@@ -222,7 +212,7 @@ async fn account_gets_no_grants_or_password_of_another_and_survives_a_rename() {
     ] {
         apply(&fixture, USER, new, web(more), "Duplicate").await;
         let finalizers = async || fixture.kubernetes.get(USER, old).await.unwrap().unwrap().metadata.finalizers;
-        until(&fixture, "a finalizer", async || finalizers().await.is_some_and(|all| !all.is_empty())).await;
+        fixture.until("a finalizer", async || finalizers().await.is_some_and(|all| !all.is_empty())).await;
         // Setting the password again would change the salt.
         let hash = async || primary.value("SELECT HEX(authentication_string) FROM mysql.user WHERE User = 'web'").await;
         let before = hash().await.unwrap();

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use baton::testing::{series::Series, topology::eventually};
+use baton::testing::{
+    series::Series,
+    topology::eventually,
+    wait::{equal, until},
+};
 use baton_proxy::control::Hold;
 use mysql_async::{Conn, prelude::Queryable};
 
@@ -58,8 +62,12 @@ async fn command_on_a_replaced_primary_is_abandoned_and_not_repeated() {
     lab.front.promote().await;
     assert!(unanswered.await.unwrap().is_err());
     assert_eq!(lab.server().value("SELECT COUNT(*) FROM app.t").await.unwrap(), "1");
-    let report = lab.front.proxy.report();
-    assert_eq!(report.changes[&report.epoch].closed, [("CommandInFlight".to_owned(), 1)].into());
+    until("the report of the closed connection", async || {
+        let report = lab.front.proxy.report();
+        let closed = report.changes.get(&report.epoch).map(|change| change.closed.clone());
+        equal(&closed, &Some([("CommandInFlight".to_owned(), 1)].into()))
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

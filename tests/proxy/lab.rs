@@ -12,6 +12,7 @@ use baton::{
         series::Series,
         servers::{self, Account, Server},
         topology::{Options, Topology, eventually},
+        wait::until,
     },
 };
 use baton_proxy::{
@@ -173,8 +174,7 @@ impl Lab {
         let query = format!(
             "SELECT IFNULL(MAX(ID), 0) FROM information_schema.PROCESSLIST WHERE INFO = \"{text}\" AND STATE = 'User sleep'"
         );
-        eventually(text, TIMEOUT, async || Ok(self.server().value(&query).await? != "0")).await.unwrap();
-        self.server().value(&query).await.unwrap()
+        until(text, async || Some(self.server().value(&query).await.unwrap()).filter(|id| id != "0")).await
     }
 }
 

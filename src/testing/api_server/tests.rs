@@ -116,7 +116,7 @@ async fn a_watcher_survives_a_cut_and_a_compaction() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn injected_faults_take_effect() {
     let server = ApiServer::new();
     let api: Api<Lease> = Api::default_namespaced(server.client());

@@ -34,13 +34,14 @@ use baton::{
         servers::{self, Server},
         storage::{KEY, KEY_ID, Storage},
         topology::{Options, Topology, free_port},
+        wait::until,
     },
 };
 use jiff::Timestamp;
 use mysql_async::prelude::Queryable;
 use serde::de::DeserializeOwned;
 
-use crate::instance::pod::{Authority, Pod, config, program, until, wrap_mysqld};
+use crate::instance::pod::{Authority, Pod, config, program, wrap_mysqld};
 
 /// An age key that protects only test data.
 pub(super) const IDENTITY: &str = "AGE-SECRET-KEY-1Z8AQXYHN9HUAACKTA5EKZ3V7K57DX5YYWP3464HX67X8DHH7TRCSYUZXYQ";

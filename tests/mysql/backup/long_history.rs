@@ -20,7 +20,7 @@ use axum::{
 use baton::{
     backup::{plan::Target, store::Location},
     core::instances::protocol::{Phase, RESTORE},
-    testing::{process::Process, series::Series, topology::Options},
+    testing::{process::Process, series::Series, topology::Options, wait::until},
 };
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -30,7 +30,7 @@ use super::{
     lab::{HISTORY, Lab, peak_mib},
     provider::{error, serve},
 };
-use crate::instance::pod::{program, until};
+use crate::instance::pod::program;
 
 const SEGMENTS: u64 = 1_000_000;
 const BACKUPS: u64 = 720;

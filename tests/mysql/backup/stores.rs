@@ -12,6 +12,7 @@ use baton::{
         series::Series,
         storage::{KEY, KEY_ID},
         topology::free_port,
+        wait::until,
     },
 };
 use object_store::azure::{AzureAccessKey, AzureAuthorizer, AzureCredential};
@@ -22,7 +23,6 @@ use super::{
     lab::{CHECKSUMS, Lab, order, outcome},
     provider::Provider,
 };
-use crate::instance::pod::until;
 
 const OUTAGE: Duration = Duration::from_secs(600);
 const AZURE_KEY: &str = "YmF0b24tdGVzdC1rZXk=";

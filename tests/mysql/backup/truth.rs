@@ -7,13 +7,13 @@ use baton::{
         series::Series,
         servers::{self, Account},
         topology::Options,
+        wait::until,
     },
 };
 use jiff::Timestamp;
 use mysql_async::{Conn, prelude::Queryable};
 
 use super::lab::{CHECKSUMS, Lab, execute, peak_mib};
-use crate::instance::pod::until;
 
 async fn lab_with(replicas: u32, more: &[&str]) -> Lab {
     Lab::with(Options {

@@ -5,7 +5,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use baton::{
@@ -18,6 +18,7 @@ use baton::{
         process::{Process, run},
         series::Series,
         topology::free_port,
+        wait::until,
     },
 };
 use mysql_async::{Conn, OptsBuilder, prelude::Queryable};
@@ -39,18 +40,6 @@ pub(crate) fn config(more: &[(&str, &str)]) -> Config {
         ("performance_schema_max_memory_classes", "0"),
     ];
     small.iter().chain(more).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
-}
-
-/// Waits until `probe` returns a value.
-pub(crate) async fn until<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>) -> T {
-    let started = Instant::now();
-    loop {
-        if let Some(value) = probe().await {
-            return value;
-        }
-        assert!(started.elapsed() < DEADLINE, "timed out waiting for: {what}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
 }
 
 /// A certificate authority.

@@ -8,13 +8,13 @@ use baton::{
         protocol::{BOOTSTRAP, CONFIGURE, Phase, REPAIR, Repair},
     },
     on_series,
-    testing::series::Series,
+    testing::{series::Series, wait::until},
 };
 use mysql_async::prelude::Queryable;
 
 use super::{
     PASSWORD, assert_problem, generated,
-    pod::{Authority, Pod, config, until},
+    pod::{Authority, Pod, config},
 };
 
 on_series! {

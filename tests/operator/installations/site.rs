@@ -1,9 +1,6 @@
 //! A cluster named `shop` with its operator. Servers are addressed by index; server 0 starts as the primary.
 
-use std::{
-    sync::atomic::{AtomicU32, Ordering},
-    time::{Duration, Instant},
-};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use baton::testing::{
     folder::Folder,
@@ -11,12 +8,13 @@ use baton::testing::{
     series::Series,
     servers::{Account, Server},
     topology::{Options, Topology, channel, free_port},
+    wait::{ensure, equal},
 };
 use mysql_async::{Conn, Row, prelude::Queryable};
 use serde_json::{Value, json};
 use tokio::sync::RwLockReadGuard;
 
-use crate::fixture::{API_SERVER, Fixture, TIMEOUT, condition};
+use crate::fixture::{API_SERVER, Fixture, condition};
 
 pub struct Site {
     pub fixture: Fixture,
@@ -201,14 +199,11 @@ impl Site {
         self.write(source, 1).await;
         let rows = self.rows(source).await;
         for replica in replicas.iter().copied() {
-            let deadline = Instant::now() + TIMEOUT;
-            while !self.follows(replica, source).await || self.rows(replica).await != rows {
-                if Instant::now() > deadline {
-                    let (channels, log) = (self.errors(replica).await, self.fixture.log_tail());
-                    panic!("server {replica} does not replicate from server {source}: {channels:?}\n{log}");
-                }
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
+            let has_all_rows = async || {
+                ensure(self.follows(replica, source).await, format!("{:?}", self.errors(replica).await))?;
+                equal(&self.rows(replica).await, &rows)
+            };
+            self.fixture.until(&format!("server {replica} replicates from server {source}"), has_all_rows).await;
         }
     }
 
@@ -225,12 +220,9 @@ impl Site {
         // Wait for `baton.epoch` to replicate. A primary that dies while creating that table is left with an errant
         // transaction.
         let exists = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA='baton' AND TABLE_NAME='epoch'";
-        for _ in 0..20 {
-            if self.value(self.members - 1, exists).await == "1" || !self.options.series.version().has_super_read_only()
-            {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+        let is_filtered = self.options.more.iter().any(|option| option.starts_with("--binlog-do-db"));
+        if self.options.series.version().has_super_read_only() && !is_filtered {
+            self.fixture.until("baton.epoch exists", async || self.value(self.members - 1, exists).await == "1").await;
         }
     }
 
@@ -242,10 +234,10 @@ impl Site {
     /// Waits until `FailoverReady` is false for `reason`, and its message has all `parts`. The message can change while
     /// the reason stays the same.
     pub async fn not_ready(&self, reason: &str, parts: &[&str]) {
-        self.failover_ready("False", reason).await;
         let explains = async || {
-            let found = self.condition("FailoverReady").await;
-            found["status"] == "False" && found["reason"] == reason && mentions(&found["message"], parts)
+            let found = condition(&self.fixture.cluster("shop").await, "FailoverReady").unwrap_or_default();
+            let has_reason = found["status"] == "False" && found["reason"] == reason;
+            ensure(has_reason && mentions(&found["message"], parts), found.to_string())
         };
         self.fixture.until(&format!("{reason} with {parts:?}"), explains).await;
     }
@@ -284,8 +276,7 @@ impl Site {
             let status = self.status().await;
             status["analyses"].as_array().and_then(|all| all.iter().find(|it| it["code"] == code).cloned())
         };
-        self.fixture.until(&format!("reporting {code}"), async || find().await.is_some()).await;
-        find().await.unwrap()
+        self.fixture.until(&format!("reporting {code}"), find).await
     }
 
     /// Waits for an analysis with this code that mentions all `parts`.
@@ -330,8 +321,7 @@ impl Site {
             let mut all = records.into_iter().map(|record| record.data["status"].clone());
             all.find(|it| it["oldPrimary"] == self.addr(old) && it["switchover"].is_null() && it["phase"] == phase)
         };
-        self.fixture.until(&format!("a failover in phase {phase}"), async || find().await.is_some()).await;
-        find().await.unwrap()
+        self.fixture.until(&format!("a failover in phase {phase}"), find).await
     }
 
     /// Kills the primary and returns the index of its successor.

@@ -1,14 +1,12 @@
 //! An operator with the service account, RBAC and admission policies of the chart, and two teams with the `edit` role.
 
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::{path::Path, time::Duration};
 
 use baton::testing::{
     folder::Folder,
     kubernetes::{Kubernetes, Operator},
     process::run,
+    wait::Wait,
 };
 use kube::{
     Api, Client, Config,
@@ -124,11 +122,7 @@ impl Installation {
     }
 
     pub async fn until(&self, what: &str, bound: Duration, holds: impl AsyncFn() -> bool) {
-        let started = Instant::now();
-        while !holds().await {
-            assert!(started.elapsed() < bound, "timed out waiting for: {what}\n{}", self.log_tail());
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        Wait::new(what, bound).until(holds).await.unwrap_or_else(|late| panic!("{late}\n{}", self.log_tail()));
     }
 
     /// Waits until a condition of a cluster has `reason`.
