@@ -1,7 +1,7 @@
 # The project's commands; `make help` lists them. Each is one script or one cargo call, works on a machine that
 # has never seen the project, and can be repeated.
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-web demo-down build test-fast test test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-import bench-standby bench-nodes bench-http clean-cluster
+.PHONY: help demo demo-web demo-down build test-fast test test-changed test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-import bench-standby bench-nodes bench-http clean-cluster
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -18,14 +18,18 @@ demo-down: ## Remove everything that the demo made
 build: ## Build the operator
 	cargo build
 
+test-fast: crate_tests = $(patsubst %/main,%,$(basename $(wildcard crates/*/tests/*.rs crates/*/tests/*/main.rs)))
 test-fast: ## Run the tests that need no server and no root
-	cargo test --workspace --features testing --lib $(addprefix --test ,offline failover model cluster prediction scenarios simulation)
+	cargo test --workspace --features testing --lib $(addprefix --test ,offline $(sort $(notdir $(crate_tests))))
 
-test: ## Run the gate: linters, and the tests on real servers and Kubernetes (root, Debian 12)
+test: ## Run the gate: linters, pure tests, and chosen tests on real servers and Kubernetes (root, Debian 12)
 	dev/test.sh
 
-test-all: ## Run the gate, all tests of instances, the version matrix, GitOps tools, the static build, installs, upgrades and a release rehearsal
-	dev/test.sh --all
+test-changed: ## Run the stages of test-all that the diff from BASE touches, main by default (root)
+	dev/test.sh --changed $(or $(BASE),main) $(if $(AGAIN),--again)
+
+test-all: ## Run every stage that has not passed with its current inputs, or with AGAIN=1 every stage (hours; root)
+	dev/test.sh --all $(if $(AGAIN),--again)
 
 simulate: ## Simulate SEEDS failovers, 1000 by default, each with its own faults (minutes)
 	dev/simulate.sh $(or $(SEEDS),1000) $(FIRST)

@@ -1,10 +1,12 @@
 #!/bin/bash
 # Runs the static checks and prints one line for each. A failed check does not stop the others. Logs are in .run/lint/.
 #
-# usage: dev/lint.sh           the checks of `make test`
-#        dev/lint.sh --all     also go-vet, for `make test-all`
-#        dev/lint.sh NAME...   only these checks
-#        dev/lint.sh --fetch   installs the tools and checks nothing
+# usage: dev/lint.sh                   the checks of `make test`
+#        dev/lint.sh --all             also go-vet, for `make test-all`
+#        dev/lint.sh --scripts         the checks that do not read Rust code
+#        dev/lint.sh NAME...           only these checks
+#        dev/lint.sh --fail-fast ...   stops at the first failed check
+#        dev/lint.sh --fetch           installs the tools and checks nothing
 #
 # Without --all, the Go files are not type-checked: gofmt and revive read only the project's own files. go-vet compiles
 # hundreds of dependencies, which takes too long for the gate.
@@ -13,7 +15,8 @@ cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
 
-default_checks=(fmt shellcheck go javascript python workflows clippy clippy-demo doc deny alerts manifests)
+script_checks=(python workflows manifests go deny alerts javascript shellcheck)
+default_checks=(fmt "${script_checks[@]}" clippy clippy-demo doc)
 all_checks=("${default_checks[@]}" go-vet)
 
 # run_check NAME
@@ -44,9 +47,12 @@ fetch_tools() {
   dev/kubernetes/build.sh helm
 }
 
+fail_fast=false
+[ "${1:-}" != --fail-fast ] || { fail_fast=true; shift; }
 case "$*" in
   '') checks=("${default_checks[@]}") ;;
   --all) checks=("${all_checks[@]}") ;;
+  --scripts) checks=("${script_checks[@]}") ;;
   --fetch)
     fetch_tools >/dev/null
     exit
@@ -55,12 +61,12 @@ case "$*" in
 esac
 for name in "${checks[@]}"; do
   [[ $name != *' '* && " ${all_checks[*]} " == *" $name "* ]] ||
-    die "unknown check $name; expected --all, --fetch, or names from: ${all_checks[*]}"
+    die "unknown check $name; expected --all, --scripts, --fetch, or names from: ${all_checks[*]}"
   if [ "$name" = fmt ] || [ "$name" = clippy ]; then
     cargo "$name" --version >/dev/null 2>&1 || die "cargo $name is missing; run: rustup component add clippy rustfmt"
   fi
 done
-{ command -v shellcheck && command -v jq; } >/dev/null || dev/tools.sh
+[ "$*" = fmt ] || { command -v shellcheck && command -v jq; } >/dev/null || dev/tools.sh
 
 mkdir -p "$BATON_RUN/lint"
 failed=0
@@ -73,6 +79,7 @@ for name in "${checks[@]}"; do
     failed=1
     say "error: $name failed; the end of $log:"
     tail -n 40 "$log" | sed 's/^/    /' >&2
+    [ "$fail_fast" = false ] || break
   fi
 done
 exit "$failed"

@@ -18,7 +18,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.target == 'test-all' && 300 || 90 }}
+    timeout-minutes: ${{ inputs.target == 'test-all' && 360 || 90 }}
     concurrency:
       group: ${{ github.workflow }}-${{ github.ref }}
       cancel-in-progress: ${{ github.event_name == 'pull_request' }}
@@ -60,4 +60,5 @@ jobs:
             /usr/local/cargo/registry
           key: ${{ env.TARGET }}-${{ hashFiles('Cargo.lock', 'dev/**') }}
       - name: Run the tests
-        run: make "$TARGET"
+        # The cache has stored results, but a scheduled run is meant to find rare failures.
+        run: make "$TARGET" AGAIN=1
