@@ -61,7 +61,7 @@ pub fn back_up_to_a_volume(cluster: &Cluster) {
 pub fn restore_to_before_a_drop(cluster: &Cluster) {
     cluster.writes();
     cluster.stop_writers();
-    cluster.sql(cluster.primary(), "DROP TABLE app.writes");
+    cluster.sql(&cluster.primary(), "DROP TABLE app.writes");
     let (drop, history) = (find_drop(cluster, "app.writes"), cluster.status()["backup"]["history"].take());
     cluster.kubectl(&["delete", "mysqlcluster", "shop", "--cascade=foreground"]);
     cluster.kubectl(&["delete", "pvc", "--selector=mysql.baton.dev/instance"]);

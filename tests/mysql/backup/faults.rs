@@ -75,7 +75,7 @@ async fn purged_logs_come_from_a_replica_or_become_a_reported_gap() {
                 server.query(&format!("PURGE BINARY LOGS TO '{newest}'")).await.unwrap();
                 (server.value("SELECT @@gtid_purged = @@gtid_executed").await.unwrap() == "1").then_some(())
             };
-            crate::instance::pod::until("the purge", purged).await;
+            baton::testing::wait::until("the purge", purged).await;
         }
         lab.insert(first + 10..=first + 19).await;
     };

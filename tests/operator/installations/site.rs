@@ -1,6 +1,9 @@
 //! A cluster named `shop` with its operator. Servers are addressed by index; server 0 starts as the primary.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::{
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
 
 use baton::testing::{
     folder::Folder,
