@@ -48,7 +48,7 @@ fn cluster_fails_over_through_a_job_and_is_restored_from_its_backup() {
 }
 
 fn spec() -> Value {
-    let job = json!({ "image": MYSQL_8_4, "command": ["printenv", "BATON_NEW_PRIMARY"] });
+    let job = json!({ "image": MYSQL_8_4, "command": ["sh", "-c", "echo $BATON_NEW_PRIMARY"] });
     let mut spec = small_spec(&json!({}));
     spec["failover"] = json!({ "executor": "Job" });
     spec["hooks"] = json!([{ "name": "report", "events": ["PostPrimaryFailover"], "timeout": "2m", "job": job }]);
@@ -61,6 +61,7 @@ fn fail_over(cluster: &Cluster) {
     let name = text(&cluster.status()["lastFailover"]["record"]);
     let record = until("the hook's output", || {
         let record = cluster.get("mysqlfailovers", &name)?["status"].take();
+        assert_ne!(record["hooks"][0]["outcome"], "Failed", "{}", record["hooks"]);
         equal(&record["hooks"][0]["outcome"], "Succeeded")?;
         ensure(record["newPrimary"] == text(&record["hooks"][0]["message"]).trim(), record["hooks"].to_string())?;
         Ok(record)
