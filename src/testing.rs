@@ -22,6 +22,7 @@ pub mod process;
 pub mod proxy;
 pub mod proxy_pods;
 mod reservation;
+pub mod revisions;
 pub mod router;
 pub mod series;
 pub mod servers;
@@ -30,6 +31,7 @@ pub mod statistics;
 pub mod storage;
 pub mod topology;
 pub mod trial;
+pub mod wait;
 pub mod writers;
 
 pub use baton_client::testing as api_server;
