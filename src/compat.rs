@@ -6,6 +6,7 @@
 pub(crate) mod client;
 pub(crate) mod controllers;
 pub mod import;
+pub mod plugin;
 pub(crate) mod ui;
 
 use std::{collections::BTreeSet, time::Duration};

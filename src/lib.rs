@@ -36,10 +36,7 @@
 //! ```
 
 #[doc(inline)]
-pub use {
-    baton_api as api, baton_backup as backup, baton_core as core, baton_engine as engine, baton_mysql as mysql,
-    baton_plugin as plugin,
-};
+pub use {baton_api as api, baton_backup as backup, baton_core as core, baton_engine as engine, baton_mysql as mysql};
 
 use baton_api::v1alpha1;
 
@@ -63,4 +60,4 @@ pub mod testing {
 
 #[doc(hidden)]
 pub use compat::*;
-pub use compat::{client::render, import};
+pub use compat::{client::render, import, plugin};

@@ -2,6 +2,8 @@
 
 /// Patches for a user's changes to a `MysqlCluster` or `MysqlFailover`.
 pub mod changes {
+    #[doc(hidden)]
+    pub use self::maintenance_entry as rest;
     pub use baton_client::changes::*;
     use baton_client::{changes as current, deadline::CallError};
     use serde_json::Value;
@@ -41,7 +43,26 @@ pub mod registrations {
 /// Renders clusters and recoveries as text, from their Kubernetes resources.
 pub mod render {
     #[doc(inline)]
-    pub use baton_client::render::{history, operation, record, times, tree};
+    pub use baton_client::render::{operation, times, tree};
+
+    /// Builds a cluster's history of failovers and switchovers, and the timeline of one recovery.
+    pub mod history {
+        pub use baton_client::render::history::*;
+
+        #[doc(hidden)]
+        pub use self::{TimelineEntry as Moment, timeline_entries as moments};
+    }
+
+    /// Describes a failover, switchover or relocation of replicas from its MysqlFailover record.
+    pub mod record {
+        pub use baton_client::render::record::*;
+
+        #[doc(hidden)]
+        pub use self::{
+            acknowledged_by as noted, candidate_prediction as foretold, candidate_result as judged,
+            is_switchover as hands_over, phase_description as doing, switchover_result as handover,
+        };
+    }
 
     /// Text about the state of a cluster.
     pub mod cluster {

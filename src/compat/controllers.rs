@@ -116,6 +116,8 @@ pub fn export_settings(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodS
 
 /// Derives a cluster's recovery history from its `MysqlFailover` records.
 pub mod history {
+    #[doc(hidden)]
+    pub use self::is_unacknowledged as unnoted;
     pub use baton_client::records::history::*;
 
     pub use crate::controllers::failover::garbage_collection::acknowledge;

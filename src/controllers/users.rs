@@ -40,7 +40,11 @@ use kube::{
 use tokio::sync::watch;
 
 use self::reconcile::{Context, Managed};
-use super::{control_loop, optional_kinds::Events, shared::Shared};
+use super::{
+    control_loop,
+    optional_kinds::{self, Events},
+    shared::Shared,
+};
 use crate::{
     controllers::model::Known,
     v1alpha1::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE},
@@ -59,15 +63,15 @@ type Target = (Option<String>, String, String);
 /// Runs the control loops of both kinds in `namespaces`. An empty list means all namespaces.
 pub(crate) async fn run(shared: Shared, namespaces: Vec<String>, known: watch::Receiver<Known>) {
     let control_both = || {
-        let users = control_all::<MysqlUser>(&shared, &namespaces, &known);
-        join(users, control_all::<MysqlDatabase>(&shared, &namespaces, &known)).map(drop)
+        let users = control_all::<MysqlUser>(&shared, optional_kinds::start(&shared, &namespaces), &known);
+        join(users, control_all::<MysqlDatabase>(&shared, optional_kinds::start(&shared, &namespaces), &known))
+            .map(drop)
     };
     control_loop::while_leading(&shared, control_both).await;
 }
 
-async fn control_all<K: Managed>(shared: &Shared, namespaces: &[String], known: &watch::Receiver<Known>) {
-    let loops: Vec<_> =
-        K::watches(shared, namespaces).into_iter().map(|events| control(shared, known, events)).collect();
+async fn control_all<K: Managed>(shared: &Shared, watches: Vec<Events<K>>, known: &watch::Receiver<Known>) {
+    let loops: Vec<_> = watches.into_iter().map(|events| control(shared, known, events)).collect();
     join_all(loops).await;
 }
 

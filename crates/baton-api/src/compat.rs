@@ -5,14 +5,15 @@
 
 #[macro_use]
 mod macros;
+pub mod unsupported;
 
+#[doc(hidden)]
+pub use self::unsupported as unserved;
 pub use self::{
     mysql_backup::{MysqlBackup, MysqlBackupSpec},
     mysql_cluster::{MysqlCluster, MysqlClusterSpec},
     mysql_user::{MysqlUser, MysqlUserSpec},
 };
-#[doc(hidden)]
-pub use crate::v1alpha1::unsupported as unserved;
 pub use crate::v1alpha1::*;
 
 /// `MysqlBackup`: one physical backup of a cluster.

@@ -21,7 +21,6 @@ pub mod mysql_user;
 mod patterns;
 pub mod quantity;
 mod storage_names;
-pub mod unsupported;
 
 pub use mysql_backup::{MysqlBackup, MysqlBackupSpec, MysqlBackupStatus};
 pub use mysql_backup_schedule::{MysqlBackupSchedule, MysqlBackupScheduleSpec, MysqlBackupScheduleStatus};

@@ -126,10 +126,6 @@ pub async fn acknowledge(
     call("annotate the MysqlFailover", api.patch(record, &params, &patch)).await.map(drop)
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::maintenance_entry as rest;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -90,7 +90,3 @@ async fn poll(access: &Access, names: &[String]) -> Result<Progress, PluginError
         ended: Some(CommandOutcome::Done),
     })
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::AckArgs as Ask;

@@ -146,9 +146,5 @@ fn progress(record: &MysqlFailover, now: Timestamp) -> Progress {
     Progress { lines, ended }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::FailoverArgs as Ask;
-
 #[cfg(test)]
 mod tests;

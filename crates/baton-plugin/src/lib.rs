@@ -129,7 +129,3 @@ impl PluginError {
         if matches!(self, Self::Usage(_)) { 2 } else { 1 }
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{CommandOutcome as Ended, PluginError as Fault};

@@ -179,9 +179,5 @@ async fn add(access: &Access, pod: &Pod, since: Timestamp, wanted: impl Fn(&Line
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::LogsArgs as Ask;
-
 #[cfg(test)]
 pub(super) mod tests;

@@ -88,7 +88,3 @@ async fn end_registered(
     let uid = object.metadata.uid.unwrap_or_default();
     registrations::register(&access.client, &key, &uid, who, &end).await.map(drop).map_err(PluginError::Registration)
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::MaintenanceArgs as Ask;

@@ -64,7 +64,3 @@ async fn resumed(session: &Session, name: &str) -> Result<String, PluginError> {
         }
     })
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::PauseArgs as Ask;

@@ -79,7 +79,8 @@ pub async fn run(session: &mut Session, args: &ReportArgs) -> Result<CommandOutc
 /// Path of a resource in the bundle, and the resource as JSON.
 type Found = (String, Value);
 
-fn add<K: Kind>(found: &mut Vec<Found>, folder: &str, objects: &[K]) -> Result<(), PluginError> {
+fn add<K: Kind>(found: &mut Vec<Found>, objects: &[K]) -> Result<(), PluginError> {
+    let folder = K::plural(&()).replacen("mysql", "", 1);
     for object in objects {
         found.push((format!("{folder}/{}.yaml", object.name_any()), output::value(object)?));
     }
@@ -92,35 +93,26 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
     let records = reader.records(name).await?;
     let mut switchovers: Vec<MysqlSwitchover> = reader.all().await?;
     switchovers.retain(|one| one.spec.cluster_name == *name);
-    let mut operations: Vec<MysqlOperation> = reader.all().await?;
-    operations.retain(|one| one.spec.cluster_name == *name);
-    let mut registrations: Vec<MysqlRegistration> = reader.all().await.unwrap_or_default();
-    registrations.retain(|one| one.name_any() == *name);
-    // An older operator does not have these kinds.
-    let mut users: Vec<MysqlUser> = reader.all().await.unwrap_or_default();
-    users.retain(|one| one.spec.cluster_name == *name);
-    let mut databases: Vec<MysqlDatabase> = reader.all().await.unwrap_or_default();
-    databases.retain(|one| one.spec.cluster_name == *name);
-    let mut backups: Vec<MysqlBackup> = reader.all().await.unwrap_or_default();
-    backups.retain(|one| one.spec.cluster_name == *name);
-    let mut schedules: Vec<MysqlBackupSchedule> = reader.all().await.unwrap_or_default();
-    schedules.retain(|one| one.spec.cluster_name == *name);
-    let mut fleets: Vec<MysqlFleet> = reader.all().await.unwrap_or_default();
-    fleets.retain(|one| one.metadata.name.as_ref() == cluster.labels().get(LABEL_FLEET));
     let mut names: Vec<_> = records.iter().map(MysqlFailover::name_any).collect();
     names.extend(switchovers.iter().map(ResourceExt::name_any).chain([name.clone()]));
     names.extend(instances::all(&cluster).iter().map(|instance| instance.name.clone()));
     let mut resources = Vec::new();
-    add(&mut resources, "clusters", std::slice::from_ref(&cluster))?;
-    add(&mut resources, "failovers", &records)?;
-    add(&mut resources, "switchovers", &switchovers)?;
-    add(&mut resources, "operations", &operations)?;
-    add(&mut resources, "registrations", &registrations)?;
-    add(&mut resources, "users", &users)?;
-    add(&mut resources, "databases", &databases)?;
-    add(&mut resources, "backups", &backups)?;
-    add(&mut resources, "backupschedules", &schedules)?;
-    add(&mut resources, "fleets", &fleets)?;
+    add(&mut resources, std::slice::from_ref(&cluster))?;
+    add(&mut resources, &records)?;
+    add(&mut resources, &switchovers)?;
+    add::<MysqlOperation>(&mut resources, &reader.all().await?)?;
+    // An older operator does not have these kinds.
+    add::<MysqlRegistration>(&mut resources, &reader.all().await.unwrap_or_default())?;
+    add::<MysqlUser>(&mut resources, &reader.all().await.unwrap_or_default())?;
+    add::<MysqlDatabase>(&mut resources, &reader.all().await.unwrap_or_default())?;
+    add::<MysqlBackup>(&mut resources, &reader.all().await.unwrap_or_default())?;
+    add::<MysqlBackupSchedule>(&mut resources, &reader.all().await.unwrap_or_default())?;
+    add::<MysqlFleet>(&mut resources, &reader.all().await.unwrap_or_default())?;
+    resources.retain(|(_, object)| match object["kind"].as_str() {
+        Some("MysqlFleet") => cluster.labels().get(LABEL_FLEET).is_some_and(|it| object["metadata"]["name"] == *it),
+        Some("MysqlCluster" | "MysqlRegistration") => object["metadata"]["name"] == *name,
+        _ => object["spec"]["clusterName"] == *name,
+    });
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
     let missing = |error: PluginError| format!("not collected: {}\n", flattened(&error.to_string()));
     let since = session.now() - args.since;
@@ -266,10 +258,6 @@ fn write_directory(to: &Path, files: &[File]) -> Result<(), PluginError> {
     }
     Ok(())
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ReportArgs as Ask;
 
 #[cfg(test)]
 mod tests;

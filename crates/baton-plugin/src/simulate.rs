@@ -86,9 +86,5 @@ fn hook_line(hook: &PredictedHook) -> String {
     format!("{:?}: {}{refuse}", hook.on, hook.hook)
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::SimulateArgs as Ask;
-
 #[cfg(test)]
 pub(super) mod tests;

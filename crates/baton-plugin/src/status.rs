@@ -250,9 +250,5 @@ fn last(records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     line("Last failover", newest(false)) + &line("Last switchover", newest(true))
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::StatusArgs as Ask;
-
 #[cfg(test)]
 mod tests;

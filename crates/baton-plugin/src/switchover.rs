@@ -127,9 +127,5 @@ fn waiting(switchover: &MysqlSwitchover, now: Timestamp) -> Option<String> {
     pickup_warning(created, now)
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::SwitchoverArgs as Ask;
-
 #[cfg(test)]
 mod tests;

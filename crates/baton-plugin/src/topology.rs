@@ -91,9 +91,5 @@ fn numbers(live: &Servers, address: &str) -> [String; 4] {
     [lag, count(missing), count(errant), semi_sync.map(|acks| acks.to_string()).unwrap_or_default()]
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::TopologyArgs as Ask;
-
 #[cfg(test)]
 mod tests;

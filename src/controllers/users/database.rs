@@ -12,19 +12,11 @@ use super::{
     stored::Stored,
 };
 use crate::{
-    controllers::{
-        optional_kinds::{self, Events},
-        shared::Shared,
-    },
     mysql::dialect::users::{Statement, database},
     v1alpha1::{MysqlDatabase, MysqlDatabaseSpec, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
 };
 
 impl Managed for MysqlDatabase {
-    fn watches(shared: &Shared, namespaces: &[String]) -> Vec<Events<Self>> {
-        optional_kinds::start(shared, namespaces)
-    }
-
     fn cluster_name(&self) -> &str {
         &self.spec.cluster_name
     }

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::{RECHECK, primary::Primary, problem::Problem, secret, stored::Stored};
 use crate::{
-    controllers::{model::Known, optional_kinds::Events, shared::Shared},
+    controllers::{model::Known, shared::Shared},
     core::model::id::ClusterKey,
     k8s::deadline::{CallError, call},
     v1alpha1::{MysqlCluster, mysql_user::Origin},
@@ -35,8 +35,6 @@ pub(super) trait Managed:
     + Sync
     + 'static
 {
-    /// Starts the watches of this kind.
-    fn watches(shared: &Shared, namespaces: &[String]) -> Vec<Events<Self>>;
     /// Returns `spec.clusterName`.
     fn cluster_name(&self) -> &str;
     /// Returns the name in MySQL, in a form that is equal for objects that mean the same account or database.

@@ -20,10 +20,6 @@ use super::{
     stored::Stored,
 };
 use crate::{
-    controllers::{
-        optional_kinds::{self, Events},
-        shared::Shared,
-    },
     mysql::{
         dialect::{
             account_name,
@@ -35,10 +31,6 @@ use crate::{
 };
 
 impl Managed for MysqlUser {
-    fn watches(shared: &Shared, namespaces: &[String]) -> Vec<Events<Self>> {
-        optional_kinds::start(shared, namespaces)
-    }
-
     fn cluster_name(&self) -> &str {
         &self.spec.cluster_name
     }

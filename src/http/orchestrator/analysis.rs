@@ -10,14 +10,14 @@ use super::{
     cluster::{Cluster, ClusterInfo, Key},
     downtime::{downtime, is_downtimed},
     fields::{Coordinates, Identity},
-    instance::{between_s, format_name, gtid_mode, instance},
+    instance::{between_s, format_name, instance},
     timestamps::rfc3339_stamp,
 };
 use crate::core::{
     diagnose::analysis::{self, Analysis},
     model::{
         id::ServerAddr,
-        observation::{BinlogFormat, Observation, Receiver},
+        observation::{BinlogFormat, GtidMode, Observation, Receiver},
         version::Flavor,
     },
 };
@@ -201,7 +201,7 @@ fn entry(cluster: &Cluster, server: &ServerAddr, found: &[&Analysis]) -> Entry {
         skippable_due_to_downtime: found.iter().any(|analysis| analysis.skipped),
         command_hint: hint.unwrap_or_default(),
         is_read_only: probe.is_some_and(|probe| probe.settings.read_only),
-        gtid_mode: probe.map_or_else(String::new, |probe| gtid_mode(probe.settings.gtid_mode).to_owned()),
+        gtid_mode: probe.map_or_else(String::new, |probe| probe.settings.gtid_mode.name().to_owned()),
         semi_sync_enabled: source.is_some_and(|source| source.enabled),
         semi_sync_status: source.is_some_and(|source| source.active),
         semi_sync_wait_count: source.map_or(0, |source| source.wait_count),
@@ -255,8 +255,8 @@ fn replicas(cluster: &Cluster, server: &ServerAddr) -> Replicas {
         count_distinct_major_versions_logging_replicas: series.len(),
         count_delayed_replicas: count(&|probe| probe.channels.iter().any(|channel| channel.delay_s > 0)),
         count_lagging_replicas: count(&|probe| super::cluster::lags(probe)),
-        min_gtid_mode: modes().min().map_or("", gtid_mode).to_owned(),
-        max_gtid_mode: modes().max().map_or("", gtid_mode).to_owned(),
+        min_gtid_mode: modes().min().map_or("", GtidMode::name).to_owned(),
+        max_gtid_mode: modes().max().map_or("", GtidMode::name).to_owned(),
         max_errant: errant.max().unwrap_or_default(),
     }
 }

@@ -102,16 +102,6 @@ pub(super) fn format_name(format: BinlogFormat) -> &'static str {
     }
 }
 
-/// Returns MySQL's name for a `gtid_mode` value.
-pub(super) fn gtid_mode(mode: GtidMode) -> &'static str {
-    match mode {
-        GtidMode::Off => "OFF",
-        GtidMode::OffPermissive => "OFF_PERMISSIVE",
-        GtidMode::OnPermissive => "ON_PERMISSIVE",
-        GtidMode::On => "ON",
-    }
-}
-
 /// Returns orchestrator's state codes for the receiver and applier threads: -1 if the server is not a replica, 0 for
 /// stopped, 1 for running and 2 for connecting.
 fn threads(channel: Option<&Channel>) -> (i8, i8) {
@@ -179,7 +169,7 @@ fn gtids(state: &ServerState) -> Gtids {
     let by_gtid = probe.is_some_and(|probe| probe.channels.iter().any(|channel| channel.auto_position));
     let text = |of: fn(&Observation) -> &GtidSet| probe.map_or_else(String::new, |probe| of(probe).to_string());
     Gtids {
-        mode: mode.map_or("", gtid_mode),
+        mode: mode.map_or("", GtidMode::name),
         supports_oracle: mode.is_some_and(|mode| mode != GtidMode::Off),
         uses_oracle: by_gtid && !maria,
         uses_mariadb: by_gtid && maria,

@@ -1,17 +1,16 @@
 //! Generates the CustomResourceDefinitions as YAML, for `kubectl apply` (`crds/`) and for the Helm chart.
 //!
-//! The derived schemas are normalized so that the API server accepts them without warnings, and the rules of
-//! [`super::unsupported`] are added. A test checks that the files in the repository match this output.
+//! The derived schemas are normalized so that the API server accepts them without warnings.
+//! A test checks that the files in the repository match this output.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{CustomResourceExt, ResourceExt};
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::{
     MysqlBackup, MysqlBackupSchedule, MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet, MysqlOperation,
     MysqlRegistration, MysqlSwitchover, MysqlUser, mysql_cluster::instances::defaults::DEPENDENT,
-    unsupported::UNSUPPORTED,
 };
 
 /// Failure to serialize a CRD or another object. Indicates a bug in Baton.
@@ -38,10 +37,10 @@ const SPEC: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
 pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     let mut cluster = serde_json::to_value(MysqlCluster::crd())?;
     if let Some(spec) = cluster.pointer_mut(SPEC) {
-        reject_unsupported(spec);
         remove_dependent_defaults(spec);
     }
-    let others = [
+    let all = [
+        serde_json::from_value(cluster)?,
         MysqlFailover::crd(),
         MysqlSwitchover::crd(),
         MysqlOperation::crd(),
@@ -52,23 +51,14 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
         MysqlBackup::crd(),
         MysqlBackupSchedule::crd(),
     ];
-    let others = others.map(serde_json::to_value);
-    let all = [cluster].into_iter().chain(others.into_iter().collect::<Result<Vec<_>, _>>()?);
-    let normalised = all.map(|mut crd| {
+    let normalised = all.into_iter().map(|crd| {
+        let mut crd = serde_json::to_value(crd)?;
         if let Some(schema) = crd.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
             normalize(schema);
         }
         Ok(serde_json::from_value(crd)?)
     });
     normalised.collect()
-}
-
-/// Adds the rules of [`UNSUPPORTED`] to the schema of `spec`.
-fn reject_unsupported(spec: &mut Value) {
-    let rules = UNSUPPORTED.iter().map(|refused| json!({ "rule": refused.rule, "message": refused.message }));
-    if let Some(present) = spec.get_mut("x-kubernetes-validations").and_then(Value::as_array_mut) {
-        present.extend(rules);
-    }
 }
 
 /// Removes the defaults that depend on `spec.instances` from the schema of `spec`.

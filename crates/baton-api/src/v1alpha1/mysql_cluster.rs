@@ -100,6 +100,8 @@ pub(crate) fn mysql_port() -> u16 {
 #[x_kube(validation = ("!has(self.standby) && !has(self.__import__) || has(self.instances) && !has(self.servers) && !has(self.podSelector)", "standby and import require instances, and neither servers nor podSelector"))]
 #[x_kube(validation = ("!has(self.__import__) || !has(self.standby) && !has(self.restore)", "import cannot be combined with standby or restore"))]
 #[x_kube(validation = ("!has(self.routing) || !has(self.routing.proxy) || has(self.routing.primaryService) || has(self.instances) && !has(self.servers) && !has(self.podSelector)", "routing.proxy requires routing.primaryService"))]
+#[x_kube(validation = ("self.discovery.addresses != 'Resolve'", "discovery.addresses Resolve is not supported yet; list the servers by IP address"))]
+#[x_kube(validation = ("self.failover.detachLost", "failover.detachLost false is not supported yet: replicas that cannot replicate from the new primary always keep their receiver threads stopped"))]
 #[non_exhaustive]
 pub struct MysqlClusterSpec {
     /// Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a

@@ -77,7 +77,7 @@ fn phase(record: &MysqlFailover) -> Option<Phase> {
     record.status.as_ref()?.phase.map(read_phase)
 }
 
-fn kind(record: &MysqlFailover) -> RecoveryKind {
+pub(crate) fn kind(record: &MysqlFailover) -> RecoveryKind {
     RecoveryKind::of(&record.spec.cause.analysis)
 }
 
@@ -308,7 +308,3 @@ pub fn hold(record: &MysqlFailover) -> Option<JobReservation> {
     let version = record.resource_version().unwrap_or_default();
     Some(JobReservation { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::is_unacknowledged as unnoted;

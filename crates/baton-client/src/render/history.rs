@@ -189,7 +189,3 @@ fn milestones(timings: &TimingsStatus, role: LostRole) -> Vec<TimelineEntry> {
     };
     milestones.into_iter().filter_map(moment).collect()
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{TimelineEntry as Moment, timeline_entries as moments};

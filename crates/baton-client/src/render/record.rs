@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::times;
-use crate::records::translate::recovery_of;
+use crate::records::{history::kind, translate::recovery_of};
 
 /// Maximum length of a `MysqlFailover`'s `spec.cause.reason`, in characters.
 const REASON_LEN_MAX: usize = 256;
@@ -45,10 +45,6 @@ pub fn reason(why: &str, user: &str) -> String {
 #[must_use]
 pub fn phase(record: &MysqlFailover) -> Option<FailoverPhase> {
     record.status.as_ref()?.phase
-}
-
-fn kind(record: &MysqlFailover) -> RecoveryKind {
-    RecoveryKind::of(&record.spec.cause.analysis)
 }
 
 /// Checks whether the MysqlFailover record belongs to a switchover.
@@ -262,13 +258,6 @@ pub fn switchover_result(switchover: &MysqlSwitchover) -> String {
         SwitchoverPhase::Prepared | SwitchoverPhase::Running => "in progress".to_owned(),
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{
-    acknowledged_by as noted, candidate_prediction as foretold, candidate_result as judged,
-    is_switchover as hands_over, phase_description as doing, switchover_result as handover,
-};
 
 /// Describes what Baton's proxy did with the connections, for example "63 moved, 1 closed (OpenTransaction: 1)".
 #[doc(hidden)]

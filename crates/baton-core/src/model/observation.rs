@@ -238,6 +238,19 @@ pub enum GtidMode {
     On,
 }
 
+impl GtidMode {
+    /// Returns the value as MySQL spells it.
+    #[doc(hidden)]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Off => "OFF",
+            Self::OffPermissive => "OFF_PERMISSIVE",
+            Self::OnPermissive => "ON_PERMISSIVE",
+            Self::On => "ON",
+        }
+    }
+}
+
 /// Global variables that affect writes and replication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {

@@ -21,19 +21,10 @@ pub(super) fn of_server(addr: &ServerAddr, seen: &Observation) -> Vec<Analysis> 
     };
     let binlog = binlog.map(|description| diagnose(Code::NoBinaryLog, description));
     let gtid = (settings.gtid_mode != GtidMode::On)
-        .then(|| diagnose(Code::GtidOff, &format!("has gtid_mode={}", gtid_mode_name(settings.gtid_mode))));
+        .then(|| diagnose(Code::GtidOff, &format!("has gtid_mode={}", settings.gtid_mode.name())));
     let statement = (settings.log_bin && settings.binlog_format == BinlogFormat::Statement)
         .then(|| diagnose(Code::StatementBinlog, "has binlog_format=STATEMENT"));
     [binlog, gtid, statement].into_iter().flatten().collect()
-}
-
-fn gtid_mode_name(mode: GtidMode) -> &'static str {
-    match mode {
-        GtidMode::Off => "OFF",
-        GtidMode::OffPermissive => "OFF_PERMISSIVE",
-        GtidMode::OnPermissive => "ON_PERMISSIVE",
-        GtidMode::On => "ON",
-    }
 }
 
 /// Returns the weaknesses found by comparing a source with its replicas.
@@ -45,7 +36,7 @@ pub(super) fn of_source(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation)
     let differing: Vec<_> = replicas.iter().filter(|(_, replica)| replica.settings.gtid_mode != mode).collect();
     if !differing.is_empty() {
         let describe = |(addr, seen): &&(&ServerAddr, &Observation)| {
-            Evidence::new(addr, seen.at, format!("has gtid_mode={}", gtid_mode_name(seen.settings.gtid_mode)))
+            Evidence::new(addr, seen.at, format!("has gtid_mode={}", seen.settings.gtid_mode.name()))
         };
         found.push(Analysis::new(Code::DifferentGtidModes, addr, differing.iter().map(describe).collect()));
     }

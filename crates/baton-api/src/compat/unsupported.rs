@@ -1,8 +1,7 @@
 //! Spec values that the schema defines but this version does not implement. They are rejected instead of silently
 //! ignored.
 //!
-//! Each entry becomes a CEL rule on the `spec` of `MysqlCluster`. No other code rejects these values, so deleting the
-//! entry is enough once the feature is implemented.
+//! This is the list as it was released. The rules in force are those of `MysqlClusterSpec`.
 
 /// A validation rule that rejects an unimplemented value.
 #[derive(Debug, Clone, Copy)]
