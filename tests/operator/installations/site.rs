@@ -223,10 +223,18 @@ impl Site {
         // Wait for `baton.epoch` to replicate. A primary that dies while creating that table is left with an errant
         // transaction.
         let exists = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA='baton' AND TABLE_NAME='epoch'";
-        let is_filtered = self.options.more.iter().any(|option| option.starts_with("--binlog-do-db"));
-        if self.options.series.version().has_super_read_only() && !is_filtered {
+        if self.gets_epoch_table().await {
             self.fixture.until("baton.epoch exists", async || self.value(self.members - 1, exists).await == "1").await;
         }
+    }
+
+    /// Checks whether the replicas get `baton.epoch` before a failover. Baton does not create it on a primary with a source.
+    async fn gets_epoch_table(&self) -> bool {
+        let status = self.status().await;
+        let primary = self.topology.servers.iter().find(|it| status["primary"] == it.addr().to_string()).unwrap();
+        let sources = primary.query(&primary.series().words("SHOW REPLICA STATUS")).await.unwrap();
+        let is_filtered = self.options.more.iter().any(|option| option.starts_with("--binlog-do-db"));
+        self.options.series.version().has_super_read_only() && sources.is_empty() && !is_filtered
     }
 
     /// Waits for this status and reason of `FailoverReady`, and returns its message.
