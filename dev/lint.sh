@@ -15,7 +15,7 @@ cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
 
-script_checks=(python workflows manifests go deny alerts javascript shellcheck)
+script_checks=(python workflows manifests go deny javascript alerts shellcheck)
 default_checks=(fmt "${script_checks[@]}" clippy clippy-demo doc)
 all_checks=("${default_checks[@]}" go-vet)
 

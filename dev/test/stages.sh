@@ -39,9 +39,12 @@ stage_format() {
 stage_scripts() {
   [ "$(id -u)" = 0 ] || die "the tools, servers and network namespaces of the tests need root; make test-fast does not"
   command -v micromamba >/dev/null || die "the tests need micromamba for MySQL and Kubernetes: https://mamba.readthedocs.io"
-  dev/lint.sh --fail-fast --scripts
-  python3 -B -m unittest discover --failfast --start-directory dev/test
-  dev/gitops.sh
+  local runner_tests status=0
+  python3 -B -m unittest discover --quiet --failfast --start-directory dev/test &
+  runner_tests=$!
+  dev/lint.sh --fail-fast --scripts && dev/gitops.sh || status=$?
+  wait "$runner_tests"
+  return "$status"
 }
 
 stage_clippy() {

@@ -10,7 +10,7 @@ from pathlib import Path
 
 STAGES = """
 filters = {}
-areas = { documents = ["docs/*"], web = ["web/*", "docs/web.md"] }
+areas = { documents = ["docs/*"], web = ["web/*", "docs/web.txt"] }
 [stages]
 lint = { level = "gate" }
 unit = { level = "gate", inputs = [] }
@@ -83,7 +83,7 @@ class Runs(unittest.TestCase):
 
     def test_new_file_repeats_the_stages_that_the_diff_touches(self) -> None:
         self.runs("--all", ALL)
-        for name, stages in {"target/a": "", "docs/a.md": "lint", "docs/web.md": "lint web", "unknown": ALL}.items():
+        for name, stages in {"target/a": "", "docs/a.txt": "lint", "docs/web.txt": "lint web", "unknown": ALL}.items():
             path = self.write(name)
             self.runs("--changed main --again --list", stages)
             self.runs("--all", stages)
