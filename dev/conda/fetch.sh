@@ -30,6 +30,7 @@ case $name in
   mysqld-8.4) packages=('mysql-server=8.4.2') ;;
   redis-server) packages=('redis-server=8.8.0') ;;
   runc) packages=('runc=1.4.1') ;;
+  rustc) packages=({rust,rust-std-aarch64-apple-darwin,rust-std-x86_64-pc-windows-msvc}'=1.96.0') ;;
   weed) packages=('seaweedfs=4.18') ;;
   *) die "unknown program '$name'; see the list in dev/conda/fetch.sh" ;;
 esac

@@ -49,7 +49,7 @@ async fn programs_that_embed_the_operator_run() {
 #[test]
 fn chart_accepts_the_released_values() {
     let path = |name: &str| root().join(name).to_string_lossy().into_owned();
-    for release in ["6b150e1", "0b8b100"] {
+    for release in ["6b150e1", "0b8b100", "fe3853c"] {
         for name in ["values", "everything.values", "namespaced.values"] {
             let values = path(&format!("tests/released/{release}/{name}.yaml"));
             let manifests = run("helm", &["template", "baton", &path("charts/baton"), "--values", &values]).unwrap();

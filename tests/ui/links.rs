@@ -111,6 +111,7 @@ async fn orchestrator_urls_redirect_to_equivalent_pages() {
         ("audit-recovery/cluster/shop-db-1:3306/0", "history?q=prod/shop"),
         ("audit-recovery/alias/crm", "history?q=prod/crm"),
         ("audit-recovery/uid/shop-4", "clusters/prod/shop/recoveries/shop-4"),
+        ("audit-recovery/uid/shop-epoch-4", "clusters/prod/shop/recoveries/shop-4"),
         ("audit-recovery-steps/shop-4", "clusters/prod/shop/recoveries/shop-4"),
         ("audit-failure-detection", "history"),
         ("status", "operator"),

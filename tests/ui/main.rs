@@ -118,7 +118,7 @@ async fn cluster_page_uses_the_same_text_as_the_plugin() {
 #[tokio::test]
 async fn recovery_page_shows_a_timeline() {
     let pages = pages(&World::of(5));
-    let text = visible_text(&read(&pages, "/web/clusters/prod/shop/recoveries/shop-4").await);
+    let text = visible_text(&read(&pages, "/web/clusters/prod/shop/recoveries/shop-epoch-4").await);
     for expected in [
         "shop-db-2:3306 became the writable primary after 740 ms; no confirmed write was lost",
         "-120 ms observed shop-db-2:3306: the receiver thread is reconnecting after error 2003",

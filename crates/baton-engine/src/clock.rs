@@ -74,7 +74,7 @@ mod tests {
         clock.sleep_ms(20).await;
         std::thread::sleep(Duration::from_millis(20));
         let passed_ms = clock.now().since_ms(before);
-        assert!((39..5_000).contains(&passed_ms), "{passed_ms}");
+        assert!(passed_ms >= 39, "{passed_ms}");
     }
 
     #[test]

@@ -298,7 +298,7 @@ mod tests {
         panic!("the condition was not met within 3 s");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn status_of_an_idle_cluster_is_written_once() {
         let server = server();
         let mut writer = writer(&server);
@@ -311,7 +311,7 @@ mod tests {
         assert_eq!(server.writes().len(), 1);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn status_fields_of_other_writers_are_preserved() {
         let server = server();
         let mut writer = writer(&server);
@@ -332,7 +332,7 @@ mod tests {
         assert_eq!(status(&server)["answering"], "1/1");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn unparsable_spec_is_reported_in_the_status() {
         let server = server();
         let mut object = server.object("mysqlclusters", "default", "shop").unwrap();
@@ -370,7 +370,7 @@ mod tests {
         task.await.unwrap();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn status_write_is_held_back_at_the_start_of_a_recovery() {
         let server = server();
         let of = |epoch, recovering| {
@@ -390,7 +390,7 @@ mod tests {
         task.abort();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn short_recovery_causes_one_status_write_without_a_conflict() {
         let server = server();
         let of = |epoch, recovering: Option<u64>| {
@@ -418,7 +418,7 @@ mod tests {
         task.abort();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn unreachable_primary_is_reported_after_a_delay_if_no_failover_starts() {
         let server = server();
         let (sender, receiver) = watch::channel(Some(shown()));
@@ -436,7 +436,7 @@ mod tests {
         task.abort();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn long_recovery_is_reported_while_it_runs() {
         let server = server();
         let recovering = |message: &str| {
@@ -463,7 +463,7 @@ mod tests {
         task.abort();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn standby_writes_no_status() {
         let server = server();
         let (_sender, receiver) = watch::channel(Some(shown()));

@@ -151,7 +151,7 @@ async fn hook_is_not_rerun_if_the_failover_outlives_its_job() {
     timeout(Duration::from_secs(10), outcomes.wait_for(|now| *now == expected)).await.unwrap().unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn jobs_for_simultaneous_events_are_created_concurrently() {
     let (server, hooks) = Fixture::new().await.lead();
     server.set_faults(|call| (call.resource == "jobs" && call.verb == Verb::Create).then_some(Fault::Hang));
@@ -161,7 +161,7 @@ async fn jobs_for_simultaneous_events_are_created_concurrently() {
     assert!(both.is_ok(), "the second Job waited for the first");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hanging_job_request_does_not_delay_the_job_of_a_later_event() {
     for hangs in [Verb::Create, Verb::Get] {
         let (server, hooks) = Fixture::new().await.lead();
@@ -176,7 +176,7 @@ async fn hanging_job_request_does_not_delay_the_job_of_a_later_event() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hanging_poll_does_not_delay_the_outcome_of_another_hook() {
     let (server, hooks) = Fixture::new().await.lead();
     let mut failover = failover(&[Event::OnFailureDetection, Event::PostPrimaryFailover]);
@@ -195,7 +195,7 @@ async fn hanging_poll_does_not_delay_the_outcome_of_another_hook() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hanging_hook_vetoes_the_failover_at_its_timeout() {
     let (_server, hooks) = Fixture::with_timeout("1s").await.lead();
     let began = Instant::now();
@@ -217,7 +217,7 @@ async fn hook_succeeds_as_soon_as_its_pod_does() {
 }
 
 /// Otherwise any user who can create pods could approve a failover in place of the hook.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pod_not_owned_by_the_job_is_ignored() {
     let (server, hooks) = Fixture::with_timeout("2s").await.lead();
     let pending = failover(&[Event::PreFailover]);
@@ -259,7 +259,7 @@ async fn hook_stays_pending_if_its_job_may_exist() {
 }
 
 /// The Job has the same name each time, so the API server keeps one Job however often it is created.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn blocked_failover_runs_the_detection_hook_once() {
     let fixture = Fixture::new().await;
     let view = fixture.view.clone();

@@ -106,6 +106,7 @@ impl Pair {
     pub fn assert_in_step(&self, primary: &Located, standby: &Located) {
         self.stop_writers();
         standby.wait_for_reason(READY, "Following");
+        standby.wait("no analysis", |it| it["status"]["analyses"].is_null());
         for side in [primary, standby] {
             side.settle();
             for instance in side.instances() {

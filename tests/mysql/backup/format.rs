@@ -38,6 +38,18 @@ async fn repository_of_a_release_is_restored_to_before_a_drop() {
     assert_eq!(pod.sql("SELECT id FROM app.orders").await, "7");
 }
 
+#[tokio::test]
+async fn repository_of_a_release_without_encryption_is_restored_to_before_a_drop() {
+    let location =
+        Location::Directory(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/fe3853c/repository").into());
+    let pod = Pod::start(Series::Mysql84, 7, &Authority::new(), &config(&[]));
+    let target = Target::Before("830c1329-0611-11f2-97f1-a632e1594a75:7967".parse().unwrap());
+    restore(&pod, Settings { location, prefix: String::new(), credentials: None, identity: None }, target)
+        .await
+        .unwrap();
+    assert_eq!(pod.sql("SELECT COUNT(*) FROM orders.invoices_1798828631").await, "3");
+}
+
 #[test]
 fn documented_commands_unpack_a_repository_without_baton() {
     let (folder, age) = (Folder::new().unwrap(), conda::program("age").unwrap().unwrap());

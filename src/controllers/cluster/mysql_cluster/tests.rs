@@ -98,7 +98,7 @@ fn addresses(desired: &Desired) -> Vec<String> {
     desired.policy.servers.keys().map(ToString::to_string).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn cluster_creation_update_and_deletion_are_each_reported_once() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -119,7 +119,7 @@ async fn cluster_creation_update_and_deletion_are_each_reported_once() {
     assert_eq!(server.writes().len(), 0, "the controller never writes");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn missing_secret_is_reported_with_a_hint_and_used_once_created() {
     let server = ApiServer::new();
     put_cluster(&server, "shop", 1, &servers("db-1"));
@@ -134,7 +134,7 @@ async fn missing_secret_is_reported_with_a_hint_and_used_once_created() {
     assert!(reads <= 3, "no hot loop: {reads} reads");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_secret_keeps_the_previous_account_as_a_fallback() {
     use secrecy::ExposeSecret;
     let server = ApiServer::new();
@@ -158,7 +158,7 @@ async fn changed_secret_keeps_the_previous_account_as_a_fallback() {
     assert_eq!(connect.account_before.unwrap().password.expose_secret(), "old");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn change_of_semi_sync_status_alone_is_sent_to_the_engine() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -172,7 +172,7 @@ async fn change_of_semi_sync_status_alone_is_sent_to_the_engine() {
 }
 
 /// Deleting a namespace also deletes the operator's RoleBinding in it, so requests there fail with 403.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn deleted_namespace_does_not_block_the_other_namespaces() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -194,7 +194,7 @@ async fn deleted_namespace_does_not_block_the_other_namespaces() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn older_cluster_owns_a_server_that_two_clusters_list() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -213,7 +213,7 @@ async fn older_cluster_owns_a_server_that_two_clusters_list() {
     assert!(matches!(sent[1].what, Change::Desired(_)), "{:?}", sent[1]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn older_object_without_a_secret_claims_nothing() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -227,7 +227,7 @@ async fn older_object_without_a_secret_claims_nothing() {
     fixture.assert_no_change().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn served_cluster_keeps_its_name_when_an_older_object_is_renamed() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -246,7 +246,7 @@ async fn served_cluster_keeps_its_name_when_an_older_object_is_renamed() {
     fixture.assert_no_change().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unparsable_cluster_does_not_affect_other_clusters() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -259,7 +259,7 @@ async fn unparsable_cluster_does_not_affect_other_clusters() {
     assert!(matches!(sent[1].what, Change::Desired(_)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn api_server_outage_sends_no_changes_and_watches_resume_afterwards() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -276,7 +276,7 @@ async fn api_server_outage_sends_no_changes_and_watches_resume_afterwards() {
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-2:3306"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn records_are_reported_grouped_by_cluster() {
     let server = ApiServer::new();
     let record = |name: &str, cluster: &str| {
@@ -304,7 +304,7 @@ async fn records_are_reported_grouped_by_cluster() {
     assert!(change.key.name == "b" && matches!(change.what, Change::Records(records) if records.is_empty()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn secrets_and_pods_are_not_listed_for_a_cluster_without_a_selector() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -317,7 +317,7 @@ async fn secrets_and_pods_are_not_listed_for_a_cluster_without_a_selector() {
     assert_eq!(wide.count(), 0, "{calls:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nodes_are_watched_only_if_enabled() {
     for nodes in [true, false] {
         let server = ApiServer::new();
@@ -343,7 +343,7 @@ fn put_registration(server: &ApiServer, name: &str, spec: &Value) {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn registration_applies_from_the_first_desired_state() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -373,7 +373,7 @@ async fn registration_applies_from_the_first_desired_state() {
     assert_eq!(fixture.desired("shop").await.registered.alias, None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn forbidden_namespace_does_not_end_the_wait_for_other_registrations() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -392,7 +392,7 @@ async fn forbidden_namespace_does_not_end_the_wait_for_other_registrations() {
     assert_eq!(fixture.desired("shop").await.registered.alias.as_deref(), Some("web"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rejected_cluster_still_reports_its_audit_entries() {
     let server = ApiServer::new();
     let pause = json!({ "at": "2026-01-01T00:00:00Z", "what": "pause", "by": "ann" });
@@ -402,7 +402,7 @@ async fn rejected_cluster_still_reports_its_audit_entries() {
     assert!(matches!(&sent, Change::Invalid(refusal) if refusal.changes.len() == 1), "the Secret is missing: {sent:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn global_recovery_switch_pauses_every_cluster() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");

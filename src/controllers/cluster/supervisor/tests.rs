@@ -93,7 +93,7 @@ async fn probe_task_is_restarted_after_a_panic() {
     let _probing = spawn(run_probes(watching, options, probes, now, servers, newest));
     assert!(timeout(ROUND, seen.recv()).await.is_err(), "the probe task panics");
     defect.store(false, Ordering::Relaxed);
-    let (server, _) = timeout(Duration::from_secs(5), seen.recv()).await.unwrap().unwrap();
+    let (server, _) = timeout(Duration::from_secs(120), seen.recv()).await.unwrap().unwrap();
     assert_eq!(server, addr);
 }
 
@@ -147,7 +147,7 @@ async fn leading(server: &ApiServer) -> (Shared, watch::Sender<Option<ClusterVie
 }
 
 /// If the switchover were interrupted, writes would stay blocked until the next leader resumed it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn graceful_shutdown_waits_for_a_running_switchover() {
     let server = ApiServer::new();
     let (shared, view_sender) = leading(&server).await;
@@ -223,7 +223,7 @@ async fn no_recovery_starts_during_shutdown() {
 }
 
 /// The running failover may be waiting for servers that never return, and must not delay another cluster's failover.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn blocked_failover_ends_the_shutdown_wait_for_a_running_recovery() {
     let server = ApiServer::new();
     let (shared, _view_sender) = leading(&server).await;

@@ -15,7 +15,7 @@ fn put_pod(server: &ApiServer, name: &str, app: &str, ip: &str) {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn selected_pods_are_tracked_with_the_zone_of_their_node() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -40,7 +40,7 @@ async fn selected_pods_are_tracked_with_the_zone_of_their_node() {
     assert_eq!(addresses(&fixture.desired("shop").await), ["10.0.0.2:3307"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pods_have_no_zone_without_permission_to_list_nodes() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
@@ -51,7 +51,7 @@ async fn pods_have_no_zone_without_permission_to_list_nodes() {
     assert_eq!(desired.policy.servers.values().next().unwrap().zone, None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn cluster_is_rejected_until_its_pods_can_be_listed() {
     for code in [400, 403] {
         let server = ApiServer::new();
@@ -68,7 +68,7 @@ async fn cluster_is_rejected_until_its_pods_can_be_listed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn selector_past_the_limit_of_pods_is_refused_until_one_is_removed() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
