@@ -33,7 +33,7 @@ impl Redactor {
             (r"\bAKIA[0-9A-Z]{16}\b", REDACTED),
         ];
         let rules = rules.into_iter().map(|(rule, put)| Ok((Regex::new(rule)?, put))).collect::<Result<_, _>>()?;
-        let named = r#"(?ix) ( (?: password | passwd | pwd | secret | token | api[_-]?key | access[_-]?key ) \\? ["']? \s* [:=] \s* )
+        let named = r#"(?ix) ( (?: (?:keepOld)? password | passwd | pwd | secret | token | api[_-]?key | access[_-]?key ) \\? ["']? \s* [:=] \s* )
             ( \\? " (?: [^"\\] | \\[^"] )* \\? " | ' (?: [^'\\] | '' | \\. )* ' | [^\s,;&"'})]+ )"#;
         Ok(Self { rules, named: Regex::new(named)? })
     }
@@ -43,8 +43,10 @@ impl Redactor {
         let named = |found: &Captures<'_>| {
             let part = |index| found.get(index).map_or("", |part| part.as_str());
             // Keep the "(using password: YES)" of an access-denied error. Keep JSON literals too, so that the JSON
-            // stays valid.
-            if matches!(part(2), "YES" | "NO" | "true" | "false" | "null" | "REDACTED") {
+            // stays valid. The field `keepOldPassword` holds a duration.
+            if matches!(part(2), "YES" | "NO" | "true" | "false" | "null" | "REDACTED")
+                || part(1).starts_with("keepOld")
+            {
                 part(0).to_owned()
             } else {
                 format!("{}{REDACTED}", part(1))

@@ -109,6 +109,8 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
     add::<MysqlBackupSchedule>(&mut resources, &reader.all().await.unwrap_or_default())?;
     add::<MysqlFleet>(&mut resources, &reader.all().await.unwrap_or_default())?;
     resources.retain(|(_, object)| match object["kind"].as_str() {
+        // The query and the messages of a fleet name hosts in forms that the anonymizer does not recognize.
+        Some("MysqlFleet") if args.anonymise => false,
         Some("MysqlFleet") => cluster.labels().get(LABEL_FLEET).is_some_and(|it| object["metadata"]["name"] == *it),
         Some("MysqlCluster" | "MysqlRegistration") => object["metadata"]["name"] == *name,
         _ => object["spec"]["clusterName"] == *name,

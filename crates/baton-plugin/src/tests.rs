@@ -424,9 +424,6 @@ pub(super) fn assert_released_keys(command: &str, printed: &Value) {
     let lines = include_str!("../../../tests/released/fe3853c/plugin-keys.txt").lines();
     let released = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(command)?.strip_prefix(' ')));
     let found = keys("", printed);
-    for key in &found {
-        println!("KEY {command} {key}");
-    }
     assert!(!released.is_empty(), "{command}");
     for key in released {
         assert!(found.iter().any(|it| it == key), "{command} lacks {key}");

@@ -35,7 +35,7 @@ use crate::{
         instances::{
             cause::{Cause, Problem},
             nodes::Nodes,
-            plan::{Plan, plan_on},
+            plan::{Plan, Step, plan_on},
             protocol::Phase,
             role::State,
         },
@@ -56,7 +56,10 @@ use crate::{
     },
     v1alpha1::{
         MysqlCluster, MysqlClusterStatus,
-        mysql_cluster::instances::{names, status::RevisionStatus},
+        mysql_cluster::{
+            instances::{names, status::RevisionStatus},
+            standby::Phase as SidePhase,
+        },
     },
 };
 
@@ -291,11 +294,15 @@ impl InstanceController {
             let is_known = state.instances.iter().filter_map(|it| it.report.as_ref()).all(|it| it.standby.is_some());
             accounts.for_standby = self.standby.routes().account(cluster).filter(|_| is_known);
         }
-        let (nodes, plan) = self.plan(cluster, observed, state, support);
+        let (nodes, mut plan) = self.plan(cluster, observed, state, support);
         let side = self.standby.step(cluster, state, view, plan.head.clone().filter(|_| support.has_certificate));
         cluster.risks = self.label_refusal.iter().cloned().chain(repairs::risks(cluster, state)).collect();
         let mut status = Rendering { cluster, observed, state, nodes: &nodes, plan: &plan, target, now }.status();
         self.standby.render((cluster, state, view), side, &mut status);
+        // The plan is for the persisted role. The side may have learned in this pass that it is not the primary.
+        if status.standby.as_ref().is_some_and(|side| side.phase != SidePhase::Primary) {
+            plan.steps.retain(|step| !matches!(step, Step::SwitchOver(_)));
+        }
         let outcome = status.restore.as_ref().filter(|_| cluster.status.restore.is_none());
         let warnings = outcome.and_then(|outcome| restore::warnings(outcome, state));
         self.write_status(cluster, status).await?;

@@ -217,7 +217,7 @@ fn cluster(name: &str, fixture: &mut snapshot::Cluster) -> Cluster {
         "metadata": { "name": format!("{name}-7"), "uid": "f1111000-2222-3333-4444-555555555555", "creationTimestamp": "2026-01-01T00:00:00Z" },
         "spec": { "clusterName": name, "cause": { "analysis": "DeadPrimary", "server": "old:3306" } },
         "status": {
-            "phase": "Succeeded", "oldPrimary": "old:3306", "newPrimary": "p:3306", "timings": { "completed": 1500 },
+            "epoch": 7, "phase": "Succeeded", "oldPrimary": "old:3306", "newPrimary": "p:3306", "timings": { "completed": 1500 },
             "steps": [{ "step": "Unfence", "server": "p:3306", "startedMs": 1000, "tookMs": 3, "outcome": "Done" }],
         },
     });
