@@ -1,24 +1,20 @@
 #!/bin/bash
-# Type-checks the plugin for macOS and Windows, and the workspace with its pure tests for macOS. Nothing is linked or run.
+# Type-checks the plugin for macOS and Windows, and the workspace with its pure tests for macOS.
+# It compiles no C code, and runs nothing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
 . dev/lib.sh
 
-dev/tools.sh
 toolchain="$(dev/conda/fetch.sh rustc)/env/bin"
 export PATH="$toolchain:$PATH" CARGO_TARGET_DIR=target/platforms CARGO_INCREMENTAL=0
 
-# A check needs no C library, so the build scripts that would need a C cross compiler are skipped.
-export LIBSQLITE3_SYS_USE_PKG_CONFIG=1 SQLITE3_LIB_DIR=/nonexistent
-libraries="$(cargo metadata --locked --format-version 1 |
-  jq -r '.packages[] | select(.name | IN("ring", "zstd-sys", "libmimalloc-sys")) | .links')"
+# Without SDKROOT, the build scripts would ask Xcode for it.
+export TARGET_{CC,CXX,AR}="$PWD/dev/no-cc.sh" SDKROOT="$toolchain" MACOSX_DEPLOYMENT_TARGET=11.0
 
 # check TARGET ARGUMENT...
 check() {
-  local library skipped=()
-  for library in $libraries; do skipped+=(--config "target.$1.$library.rustc-link-lib=[]"); done
-  cargo check --quiet --locked "${skipped[@]}" --target "$@"
+  cargo check --quiet --locked --target "$@"
   say "- $*: clean"
 }
 
