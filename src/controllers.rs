@@ -15,4 +15,5 @@ pub mod quarantine;
 pub mod routing;
 pub(crate) mod shared;
 pub(crate) mod tasks;
+mod unreadable;
 pub(crate) mod users;

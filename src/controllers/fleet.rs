@@ -27,7 +27,7 @@ use kube::{
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use self::reconcile::FleetController;
-use super::control_loop;
+use super::{control_loop, unreadable};
 use crate::controllers::{
     fleet::resource::{Fleet, FleetObject, Fleets},
     shared::Shared,
@@ -45,6 +45,7 @@ pub(crate) async fn run(shared: Shared, namespaces: Vec<String>) {
 }
 
 async fn control(shared: &Shared, fleets: &Fleets, events: BoxStream<'static, Event<FleetObject>>) {
+    let events = unreadable::report(shared, events);
     let (store, writer) = store();
     let (shared, fleets) = (shared.clone(), fleets.clone());
     let context = Arc::new(Context { shared, fleets, store: store.clone(), tracked: Mutex::default() });

@@ -15,18 +15,28 @@ use kube::{
 };
 use tokio::time::sleep;
 
-use super::shared::Shared;
+use super::{
+    shared::Shared,
+    unreadable::{self, Events},
+};
 use crate::k8s::{
     cache::{self, Trim},
     deadline::call,
-    status::report_unreadable,
 };
 
 /// Pause before the next attempt when the CRD or a permission is missing.
-const UNAVAILABLE_RETRY: Duration = Duration::from_secs(30);
+pub(super) const UNAVAILABLE_RETRY: Duration = Duration::from_secs(30);
+/// Interval between lists when the operator may list a kind but not watch it.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// An endless watch of objects that may have failed to parse.
-pub(super) type Events<K> = BoxStream<'static, Event<DeserializeGuard<K>>>;
+/// What a watch does while its kind cannot be listed.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Missing {
+    /// Logs once and reports nothing, because the installation has enabled the kind.
+    Warn,
+    /// Reports an empty list, because the installation does not use the kind.
+    Empty,
+}
 
 /// Starts one endless watch for each namespace, or a single one for all namespaces.
 pub(super) fn start<K>(shared: &Shared, namespaces: &[String]) -> Vec<Events<K>>
@@ -34,54 +44,31 @@ where
     K: Resource<DynamicType = ()> + Send + Sync + 'static,
     DeserializeGuard<K>: Trim<Scope = NamespaceResourceScope>,
 {
-    let start = |api| {
-        let shared = shared.clone();
-        watch(api).then(move |event| report_if_unreadable(shared.clone(), event)).boxed()
-    };
+    let start = |api| unreadable::report(shared, watch(api, Missing::Warn));
     match namespaces {
         [] => vec![start(Api::all(shared.client.clone()))],
         names => names.iter().map(|name| start(Api::namespaced(shared.client.clone(), name))).collect(),
     }
 }
 
-/// Writes the error of an object that cannot be parsed to its status, and passes the event on.
-async fn report_if_unreadable<K: Resource<DynamicType = ()>>(
-    shared: Shared,
-    event: Event<DeserializeGuard<K>>,
-) -> Event<DeserializeGuard<K>> {
-    if let Event::Apply(DeserializeGuard(Err(invalid))) | Event::InitApply(DeserializeGuard(Err(invalid))) = &event
-        && shared.leads()
-        && let Err(error) = call("write the status", report_unreadable::<K>(&shared.low_priority_client, invalid)).await
-    {
-        tracing::warn!(name = invalid.metadata.name, %error, "failed to report an object that cannot be parsed");
-    }
-    event
-}
-
-fn watch<K: Trim>(api: Api<K>) -> BoxStream<'static, Event<K>> {
-    let attempts = stream::unfold((api, Duration::ZERO), |(api, pause)| async move {
+/// Watches a kind and handles all errors. If only the permission to watch is missing, the objects are polled.
+pub(super) fn watch<K: Trim>(api: Api<K>, missing: Missing) -> BoxStream<'static, Event<K>> {
+    let attempts = stream::unfold((api, Duration::ZERO), move |(api, pause)| async move {
         sleep(pause).await;
-        wait_until_listable(api.clone()).await;
-        Some((watch_while_allowed(api.clone()), (api, UNAVAILABLE_RETRY)))
+        // kube's watcher would log every forbidden list.
+        let listed = call("list the objects", api.list_metadata(&ListParams::default().limit(1))).await;
+        let Some(error) = listed.err().filter(|error| error.is_forbidden() || error.is_not_found()) else {
+            return Some((watch_while_allowed(api.clone()), (api, POLL_INTERVAL)));
+        };
+        let was_missing = pause == UNAVAILABLE_RETRY;
+        if missing == Missing::Warn && !was_missing {
+            let kind = K::kind(&());
+            tracing::warn!(%kind, %error, "failed to list a kind; install the CRD and grant the permission");
+        }
+        let events = if missing == Missing::Empty { vec![Event::Init, Event::InitDone] } else { Vec::new() };
+        Some((stream::iter(events).boxed(), (api, UNAVAILABLE_RETRY)))
     });
     attempts.flatten().boxed()
-}
-
-/// Waits until the kind can be listed, and logs once if it cannot. kube's watcher would log every forbidden list.
-async fn wait_until_listable<K: Trim>(api: Api<K>) {
-    let mut logged = false;
-    loop {
-        match call("list the objects", api.list_metadata(&ListParams::default().limit(1))).await {
-            Err(error) if error.is_forbidden() || error.is_not_found() => {
-                if !std::mem::replace(&mut logged, true) {
-                    let kind = K::kind(&());
-                    tracing::warn!(%kind, %error, "failed to list a kind; install the CRD and grant the permission");
-                }
-            }
-            _ => return,
-        }
-        sleep(UNAVAILABLE_RETRY).await;
-    }
 }
 
 /// Watches until the CRD or a permission is missing. Logs only the first of consecutive errors.
@@ -105,7 +92,7 @@ fn watch_while_allowed<K: Trim>(api: Api<K>) -> BoxStream<'static, Event<K>> {
 }
 
 /// Returns the HTTP status of a failed list or watch, if the API server responded.
-pub(super) fn code(error: &watcher::Error) -> Option<u16> {
+fn code(error: &watcher::Error) -> Option<u16> {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match error {
         InitialListFailed(kube::Error::Api(status))

@@ -40,11 +40,7 @@ use kube::{
 use tokio::sync::watch;
 
 use self::reconcile::{Context, Managed};
-use super::{
-    control_loop,
-    optional_kinds::{self, Events},
-    shared::Shared,
-};
+use super::{control_loop, optional_kinds, shared::Shared, unreadable::Events};
 use crate::{
     controllers::model::Known,
     v1alpha1::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE},

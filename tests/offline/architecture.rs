@@ -19,7 +19,7 @@ const MODULES: &[(&str, &[&str])] = &[
 ];
 
 /// The modules of `controllers`. Each may use only those before it.
-const CONTROLLERS: &str = "model tasks shared control_loop optional_kinds routing failover hooks instances backups proxy quarantine fleet users cluster";
+const CONTROLLERS: &str = "model tasks shared control_loop unreadable optional_kinds routing failover hooks instances backups proxy quarantine fleet users cluster";
 
 /// The data sources of the HTTP handlers, with the modules that they may use in addition to those of `http`.
 const HTTP_BACKEND: (&str, &[&str]) = ("src/http/backend", &["controllers", "k8s", "mysql"]);

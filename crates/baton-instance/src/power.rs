@@ -4,11 +4,7 @@
 //! and a failover must not rely on it. The manager signals this with a special value of `sync_relay_log`, until the
 //! operator has seen the server catch up.
 
-use std::{
-    fs::{self, File},
-    io,
-    path::Path,
-};
+use std::{fs, io, path::Path};
 
 use baton_core::instances::settings::{Config, RELAY_LOG_IN_DOUBT};
 use baton_mysql::{dialect::instance::variables, local::SqlError};
@@ -51,7 +47,7 @@ fn begin_with(volume: Volume<'_>, witness: &Path) -> io::Result<bool> {
 /// Flushes the volume and removes the `unflushed` marker. No server may be running.
 pub(super) fn end(volume: Volume<'_>) -> io::Result<()> {
     #[cfg(target_os = "linux")]
-    rustix::fs::syncfs(File::open(volume.0)?)?;
+    rustix::fs::syncfs(fs::File::open(volume.0)?)?;
     #[cfg(not(target_os = "linux"))]
     rustix::fs::sync();
     files::remove(&volume.unflushed_marker()).and_then(|()| files::sync(volume.0))

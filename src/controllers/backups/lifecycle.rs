@@ -78,6 +78,12 @@ pub(super) async fn follow(
     summary: &Summary,
     postpones: bool,
 ) -> Result<(), CallError> {
+    for (backup, status) in objects.finished(&history_id(cluster)) {
+        // Nothing else writes the status of a finished backup that has become readable again.
+        if status.conditions.iter().any(|condition| condition.reason == "Unreadable") {
+            write(client, backup, status.clone()).await?;
+        }
+    }
     let finished = objects.attempted(&history_id(cluster));
     let failed: Vec<_> = finished.iter().filter(|(it, _)| phase(it) == BackupPhase::Failed && is_own(it)).collect();
     for (backup, _) in failed.iter().rev().skip(FAILURES_KEPT) {

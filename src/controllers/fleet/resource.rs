@@ -6,24 +6,15 @@ pub use crate::controllers::fleet::members;
 
 use std::{collections::BTreeMap, convert::Infallible, sync::OnceLock, time::Duration};
 
-use futures::{
-    StreamExt,
-    stream::{self, BoxStream},
-};
+use futures::stream::BoxStream;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{
-    Api, Client, ResourceExt,
-    api::ListParams,
-    core::DeserializeGuard,
-    runtime::watcher::{self, Event},
-};
+use kube::{Api, Client, ResourceExt, core::DeserializeGuard, runtime::watcher::Event};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Map, Value};
-use tokio::time::sleep;
 
 use crate::{
-    controllers::optional_kinds,
+    controllers::optional_kinds::{Missing, watch},
     core::{
         fleet::{PROBLEMS_MAX, Prune, Row},
         model::id::ClusterKey,
@@ -48,10 +39,6 @@ use crate::{
 
 /// Minimum time between two reads of an inventory.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
-/// Pause before the next list when the `MysqlFleet` CRD or the permission to list it is missing.
-const UNAVAILABLE_RETRY: Duration = Duration::from_secs(60);
-/// Interval between lists when the operator may list fleets but not watch them.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest error message in a fleet's status, in bytes. An error of the API server can quote the whole template.
 const PROBLEM_LEN_MAX: usize = 2048;
 /// Condition reasons of transient failures, which can clear without user action.
@@ -338,7 +325,7 @@ impl Fleets {
 
     /// Starts one endless watch for each namespace, or a single one for all namespaces.
     pub(crate) fn watches(&self) -> Vec<BoxStream<'static, Event<FleetObject>>> {
-        self.apis.iter().cloned().map(watch).collect()
+        self.apis.iter().map(|api| watch(api.clone(), Missing::Empty)).collect()
     }
 
     /// Checks on the API server that the fleet still exists with the same spec. A watch can be stale for a long time.
@@ -399,68 +386,21 @@ fn status(found: Option<&SyncResult>, before: &MysqlFleetStatus, generation: Opt
     }
 }
 
-/// Watches fleets and handles all errors. If the CRD or the permission to list it is missing, the installation does not
-/// use fleets, and the list is reported as empty. If only the permission to watch is missing, the fleets are polled.
-fn watch(api: Api<FleetObject>) -> BoxStream<'static, Event<FleetObject>> {
-    let start = |api, pause| stream::once(start_watch(api, pause)).flatten().boxed();
-    let initial = (start(api.clone(), Duration::ZERO), api, false);
-    let events = stream::unfold(initial, move |(mut events, api, mut failing)| async move {
-        let event = loop {
-            match events.next().await? {
-                Ok(event) => break event,
-                Err(error @ watcher::Error::InitialListFailed(_))
-                    if matches!(optional_kinds::code(&error), Some(403 | 404)) =>
-                {
-                    events = start(api.clone(), UNAVAILABLE_RETRY);
-                    break Event::InitDone;
-                }
-                Err(error) if matches!(optional_kinds::code(&error), Some(403 | 404)) => {
-                    events = start(api.clone(), POLL_INTERVAL)
-                }
-                // An expired resource version is routine. The watch lists again.
-                Err(error) if failing || optional_kinds::code(&error) == Some(410) => {}
-                Err(error) => {
-                    tracing::warn!(%error, "failed to watch the MysqlFleets; retrying");
-                    failing = true;
-                }
-            }
-        };
-        failing &= matches!(event, Event::Init | Event::InitApply(_));
-        Some((event, (events, api, failing)))
-    });
-    events.boxed()
-}
-
-/// Starts a watch after `pause`. First checks that fleets can be listed, because kube's watcher logs a warning for every
-/// forbidden list, which is normal in an installation without fleets.
-async fn start_watch(
-    api: Api<FleetObject>,
-    pause: Duration,
-) -> BoxStream<'static, watcher::Result<Event<FleetObject>>> {
-    sleep(pause).await;
-    match call("list the MysqlFleets", api.list_metadata(&ListParams::default().limit(1))).await {
-        Err(CallError::Api { error, .. }) => {
-            let failed = watcher::Error::InitialListFailed(error);
-            if matches!(optional_kinds::code(&failed), Some(403 | 404)) {
-                return stream::iter([Ok(Event::Init), Err(failed)]).boxed();
-            }
-        }
-        Ok(_) | Err(CallError::Timeout { .. }) => {}
-    }
-    cache::watch(api, watcher::Config::default())
-}
-
 // Former names, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use self::SyncResult as Found;
 
 #[cfg(test)]
 mod tests {
+    use futures::StreamExt;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
     use serde_json::json;
 
     use super::*;
-    use crate::testing::api_server::{ApiServer, Fault, Verb};
+    use crate::{
+        controllers::optional_kinds::{POLL_INTERVAL, UNAVAILABLE_RETRY},
+        testing::api_server::{ApiServer, Fault, Verb},
+    };
 
     /// Returns `type status reason` for each condition.
     fn summary(status: &MysqlFleetStatus) -> Vec<String> {
@@ -525,7 +465,8 @@ mod tests {
             let server = with_fleet();
             server.set_faults(move |call| (call.verb == forbidden).then_some(Fault::Refuse(403)));
             let started = tokio::time::Instant::now();
-            let events: Vec<_> = watch(Api::all(server.client())).take(2 * (2 + listed)).collect().await;
+            let events: Vec<_> =
+                Fleets::new(&server.client(), &[]).watches().remove(0).take(2 * (2 + listed)).collect().await;
             assert_eq!(events.iter().filter(|event| matches!(event, Event::InitDone)).count(), 2, "{events:?}");
             assert!((pause..pause * 2).contains(&started.elapsed()), "{forbidden:?}: {:?}", started.elapsed());
         }
