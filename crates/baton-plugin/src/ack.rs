@@ -2,17 +2,14 @@
 
 use baton_api::v1alpha1::MysqlFailover;
 use baton_client::{changes, records::history::is_unacknowledged, render::record};
-use kube::{
-    ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::{ResourceExt, api::Patch};
 
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{FollowOptions, Progress, follow, print_progress},
     output,
     resolve::{self, Named},
-    session::{MANAGER, api_call},
+    session::{PATCH, api_call},
 };
 
 /// Arguments of `ack`.
@@ -44,12 +41,11 @@ pub async fn run(session: &mut Session, args: &AckArgs) -> Result<CommandOutcome
     let pods = session.access.pod_names_of(&first.spec.cluster_name).await;
     let (user, to_stderr) = (session.user().await, !args.output.is_text());
     let patch = Patch::Merge(changes::acknowledgement(&user, args.comment.as_deref()));
-    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let mut acknowledged: Vec<MysqlFailover> = Vec::new();
     for found in records {
         let name = found.name_any();
         acknowledged
-            .push(api_call("annotate the MysqlFailover", session.access.api().patch(&name, &params, &patch)).await?);
+            .push(api_call("annotate the MysqlFailover", session.access.api().patch(&name, &PATCH, &patch)).await?);
         let cause = pods.for_record(&found).in_text(record::cause(&found));
         print_progress(session, to_stderr, &format!("MysqlFailover {name} acknowledged: {cause}"))?;
     }

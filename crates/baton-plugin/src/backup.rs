@@ -11,12 +11,12 @@ use baton_api::v1alpha1::{
         backup::{RestoreTarget, archiver_name},
     },
 };
-use kube::{ResourceExt, api::PostParams};
+use kube::ResourceExt;
 
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Target, Wait,
     follow::{Progress, follow_created, pickup_warning},
-    session::{MANAGER, api_call},
+    session::{POST, api_call},
     sql,
 };
 
@@ -55,8 +55,7 @@ pub(crate) async fn run(session: &mut Session, args: &BackupArgs) -> Result<Comm
     let mut object = MysqlBackup::new("", spec);
     (object.metadata.name, object.metadata.generate_name) = (None, Some(format!("{}-{what}-", args.cluster)));
     let (access, now) = (session.access.clone(), session.terminal.now);
-    let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let created = api_call("create the MysqlBackup", access.api().create(&params, &object)).await?;
+    let created = api_call("create the MysqlBackup", access.api().create(&POST, &object)).await?;
     let name = created.name_any();
     let hint = format!("the {what} continues; check it with `kubectl -n {} get mysqlbackup {name}`", access.namespace);
     let poll = || async { Ok(progress(&access.get(&name).await?, now())) };

@@ -39,18 +39,18 @@ pub struct Plugin {
     command: Command,
 }
 
-/// Connection flags with the same meaning as in kubectl.
+/// Connection flags with the same meaning as in kubectl: the last value counts, and an empty one means the default.
 #[derive(Debug, clap::Args)]
 struct ConnectionFlags {
     /// Namespace to use. Default: the namespace of the kubeconfig context.
-    #[arg(short, long, global = true)]
+    #[arg(short, long, global = true, overrides_with = "namespace")]
     namespace: Option<String>,
     /// Kubeconfig context to use. Default: the current context.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, overrides_with = "context")]
     context: Option<String>,
     /// Path of the kubeconfig file. Default: KUBECONFIG, or else ~/.kube/config.
-    #[arg(long, global = true)]
-    kubeconfig: Option<std::path::PathBuf>,
+    #[arg(long, global = true, overrides_with = "kubeconfig")]
+    kubeconfig: Option<std::ffi::OsString>,
 }
 
 /// Checks whether the program was invoked under the plugin's name, `kubectl-baton`.
@@ -60,15 +60,19 @@ pub fn is_called() -> bool {
 
 pub fn run(plugin: Plugin) -> ExitCode {
     if let Command::Completion { shell } = plugin.command {
-        clap_complete::generate(shell, &mut Plugin::command(), NAME, &mut io::stdout());
-        return ExitCode::SUCCESS;
+        let mut script = Vec::new();
+        clap_complete::generate(shell, &mut Plugin::command(), NAME, &mut script);
+        return exit_code(io::stdout().write_all(&script).map(|()| CommandOutcome::Done).map_err(Into::into));
     }
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error.to_string(), 1),
     };
-    let ConnectionFlags { namespace, context, kubeconfig } = plugin.flags;
-    let target = Target { kubeconfig, context, namespace };
+    let target = Target {
+        kubeconfig: plugin.flags.kubeconfig.filter(|it| !it.is_empty()).map(Into::into),
+        context: plugin.flags.context.filter(|it| !it.is_empty()),
+        namespace: plugin.flags.namespace.filter(|it| !it.is_empty()),
+    };
     let outcome = runtime.block_on(async {
         let access = Access::new(target.clone()).await?;
         let mut session = Session { access, terminal: terminal() };
@@ -80,6 +84,10 @@ pub fn run(plugin: Plugin) -> ExitCode {
         }
         Ok(outcome)
     });
+    exit_code(outcome)
+}
+
+fn exit_code(outcome: Result<CommandOutcome, PluginError>) -> ExitCode {
     match outcome {
         Ok(ended) => ExitCode::from(ended.code()),
         // The reader closed the pipe, as `head` does. That is not an error.

@@ -28,10 +28,11 @@ const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a 
 /// # Errors
 /// [`PluginError`] if the clusters cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> Result<CommandOutcome, PluginError> {
-    let clusters = match name {
-        Some(name) => vec![session.access.reader(output).get(name).await?],
-        None => session.access.reader(output).all().await?,
+    let stored = match name {
+        Some(name) => vec![session.access.stored::<MysqlCluster>(name).await?],
+        None => session.access.all_stored::<MysqlCluster>().await?,
     };
+    let clusters = session.parse_each(&stored, output);
     let clusters: Vec<_> = clusters.into_iter().map(MysqlCluster::with_generated_names).collect();
     let now = session.now();
     let pods = session.access.pod_names_of_each(&clusters).await;
@@ -44,7 +45,8 @@ pub async fn run(session: &mut Session, name: Option<&str>, output: Output) -> R
         }
     };
     session.print(&text)?;
-    Ok(if found.iter().all(|(_, passed)| *passed) { CommandOutcome::Done } else { CommandOutcome::Failed })
+    let passed = found.iter().filter(|(_, passed)| *passed).count();
+    Ok(if passed == stored.len() { CommandOutcome::Done } else { CommandOutcome::Failed })
 }
 
 /// Returns the text report for one cluster, and `true` if the cluster has no problems.

@@ -21,9 +21,9 @@ const RECENT: SignedDuration = SignedDuration::from_hours(24);
 /// [`PluginError`] if the cluster or its records cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<CommandOutcome, PluginError> {
     let cluster = session.access.reader(output).cluster(name).await?;
-    let records = session.access.reader(output).records(name).await?;
+    let records = session.access.reader(output).of_cluster::<MysqlFailover>(name).await?;
     let text = match output {
-        Output::Json | Output::Yaml => output::text(&as_json(&cluster, &records, session.now())?, output)?,
+        Output::Json | Output::Yaml => output::text(&as_json(&cluster, &records, session.now()), output)?,
         // The result is not a resource, so `-o name` prints text too.
         Output::Text | Output::Wide | Output::Name => {
             explain(&cluster, &records, &session.access.pod_names(&cluster).await, session.now())
@@ -34,14 +34,14 @@ pub async fn run(session: &mut Session, name: &str, output: Output) -> Result<Co
 }
 
 /// Returns the explanation in the form used for `-o json` and `-o yaml`.
-fn as_json(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Result<Value, PluginError> {
-    Ok(json!({
+fn as_json(found: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Value {
+    json!({
         "cluster": found.name_any(),
         "failoverReady": cluster::condition(found, "FailoverReady"),
         "holds": cluster::restriction_lines(found, records, now),
         "analyses": found.status.as_ref().map(|status| status.analyses.as_slice()).unwrap_or_default(),
-        "last": newest(records, now).map(output::value).transpose()?,
-    }))
+        "last": newest(records, now).map(output::value),
+    })
 }
 
 fn explain(found: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {

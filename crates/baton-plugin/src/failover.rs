@@ -12,13 +12,13 @@ use baton_client::{
     requests::with_owner,
 };
 use jiff::Timestamp;
-use kube::{ResourceExt, api::PostParams};
+use kube::ResourceExt;
 
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{Progress, follow_created, pickup_warning},
     resolve,
-    session::{MANAGER, api_call},
+    session::{POST, api_call},
 };
 
 /// Arguments of `failover`.
@@ -66,9 +66,8 @@ pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOu
             }
         }
     }
-    let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
     let wanted = with_owner(object(args, candidate, gone, &session.user().await), &cluster.metadata);
-    let created = api_call("create the MysqlFailover", session.access.api().create(&params, &wanted)).await?;
+    let created = api_call("create the MysqlFailover", session.access.api().create(&POST, &wanted)).await?;
     let name = created.name_any();
     let detach_hint = format!(
         "the failover continues; check it with {}",

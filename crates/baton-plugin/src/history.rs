@@ -31,13 +31,12 @@ pub async fn run(session: &mut Session, target: &str, output: Output) -> Result<
             pods.for_record(&found).in_text(timeline(&found, now))
         }
         Named::Cluster(name) => {
-            let mut records = session.access.reader(output).records(&name).await?;
+            let mut records = session.access.reader(output).of_cluster::<MysqlFailover>(&name).await?;
             records.sort_by_key(|one| std::cmp::Reverse(one.began()));
             match output::objects(&records, output)? {
                 Some(text) => text,
                 None => {
-                    let mut switchovers: Vec<MysqlSwitchover> = session.access.all().await?;
-                    switchovers.retain(|switchover| switchover.spec.cluster_name == name);
+                    let switchovers = session.access.reader(output).of_cluster(&name).await?;
                     let pods = session.access.pod_names_of(&name).await;
                     list(&records, &switchovers, &pods, now, output == Output::Wide)
                 }

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use baton_api::v1alpha1::MysqlCluster;
 use baton_client::deadline::{CallError, within};
 use baton_core::report::prediction::OperatorResponse;
 use k8s_openapi::api::core::v1::Pod;
@@ -28,7 +27,7 @@ const PORT: (&str, i32) = ("health", 8080);
 pub(super) async fn text(
     access: &Access,
     operator: &Operator,
-    cluster: &MysqlCluster,
+    cluster: &impl ResourceExt,
     what: &str,
 ) -> Result<String, PluginError> {
     let path = format!("clusters/{}/{}/{what}", access.namespace, cluster.name_any());
@@ -53,7 +52,7 @@ pub(super) async fn text(
 pub(super) async fn query<T: DeserializeOwned>(
     access: &Access,
     operator: &Operator,
-    cluster: &MysqlCluster,
+    cluster: &impl ResourceExt,
     what: &str,
 ) -> Result<OperatorResponse<T>, PluginError> {
     let text = text(access, operator, cluster, what).await?;

@@ -88,7 +88,8 @@ pub async fn run(session: &mut Session, args: &LogsArgs) -> Result<CommandOutcom
         let pods = if new.is_empty() { PodNames::default() } else { session.access.pod_names_of(&name).await };
         for line in &new {
             let text = readable(&line.text, &filter.cluster, &pods.at(Some(line.at)));
-            session.print(&printable::line(&format!("{} {text}", line.pod)))?;
+            // A closed pipe ends `--follow`.
+            super::session::print(&mut session.terminal.out, &printable::line(&format!("{} {text}", line.pod)))?;
         }
         last.extend(new.iter().map(|line| (line.pod.clone(), line.at)));
         if !args.follow {

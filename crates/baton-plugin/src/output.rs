@@ -1,10 +1,12 @@
 //! Output formats (`-o`), and the serialization of resources for the machine-readable ones.
 
+use baton_api::v1alpha1::MysqlCluster;
 use baton_core::report::printable;
-use kube::ResourceExt;
+use kube::{Resource, core::DynamicObject};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{PluginError, session::Kind};
+use super::PluginError;
 
 /// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -30,21 +32,32 @@ impl Output {
 }
 
 /// Returns the object's name as `-o name` prints it, for example `mysqlcluster.mysql.baton.dev/shop`.
-pub(super) fn name<K: Kind>(object: &K) -> String {
-    format!("{}.{}/{}", K::kind(&()).to_lowercase(), K::group(&()), object.name_any())
+pub(super) fn name(object: &impl Serialize) -> String {
+    let object = json!(object);
+    let text = |path| object.pointer(path).and_then(Value::as_str).unwrap_or_default();
+    format!("{}.{}/{}", text("/kind").to_lowercase(), MysqlCluster::group(&()), text("/metadata/name"))
 }
 
 /// Converts an object to JSON without `metadata.managedFields`.
-pub(super) fn value<K: Kind>(object: &K) -> Result<Value, PluginError> {
-    let mut object = object.clone();
-    object.meta_mut().managed_fields = None;
-    let mut value = serde_json::to_value(object).map_err(|error| PluginError::Format(error.to_string()))?;
-    if let Some(fields) = value.as_object_mut() {
-        // The items of a list response lack `apiVersion` and `kind`.
-        fields.insert("apiVersion".to_owned(), json!(K::api_version(&())));
-        fields.insert("kind".to_owned(), json!(K::kind(&())));
+pub(super) fn value(object: &impl Serialize) -> Value {
+    let mut value = json!(object);
+    value["metadata"].as_object_mut().and_then(|metadata| metadata.remove("managedFields"));
+    value
+}
+
+/// Returns a cluster for printing. YAML has only the stored fields, so that applying it pins no computed default. JSON
+/// also has the defaults, because released programs read their keys.
+pub(super) fn cluster(stored: &DynamicObject, output: Output) -> Value {
+    let mut value = json!(stored);
+    if let (Output::Json, Ok(parsed)) = (output, MysqlCluster::deserialize(&value)) {
+        add_missing(&mut value, &json!(parsed));
     }
-    Ok(value)
+    value
+}
+
+fn add_missing(to: &mut Value, from: &Value) {
+    let (Value::Object(to), Value::Object(from)) = (to, from) else { return };
+    from.iter().for_each(|(name, field)| add_missing(to.entry(name).or_insert_with(|| field.clone()), field));
 }
 
 /// Serializes a value as YAML.
@@ -63,22 +76,22 @@ pub(super) fn text(value: &Value, output: Output) -> Result<String, PluginError>
 }
 
 /// Formats one object. Returns `None` for the text formats, which the caller renders.
-pub(super) fn object<K: Kind>(object: &K, output: Output) -> Result<Option<String>, PluginError> {
+pub(super) fn object<K: Serialize>(object: &K, output: Output) -> Result<Option<String>, PluginError> {
     match output {
         Output::Text | Output::Wide => Ok(None),
         Output::Name => Ok(Some(name(object))),
-        Output::Json | Output::Yaml => text(&value(object)?, output).map(Some),
+        Output::Json | Output::Yaml => text(&value(object), output).map(Some),
     }
 }
 
 /// Formats several objects as a `List`, or as one name per line. Returns `None` for the text formats, which the caller
 /// renders.
-pub(super) fn objects<K: Kind>(objects: &[K], output: Output) -> Result<Option<String>, PluginError> {
+pub(super) fn objects<K: Serialize>(objects: &[K], output: Output) -> Result<Option<String>, PluginError> {
     match output {
         Output::Text | Output::Wide => Ok(None),
         Output::Name => Ok(Some(objects.iter().map(name).collect::<Vec<_>>().join("\n"))),
         Output::Json | Output::Yaml => {
-            let items = objects.iter().map(value).collect::<Result<Vec<_>, _>>()?;
+            let items = objects.iter().map(value).collect::<Vec<_>>();
             text(&json!({ "apiVersion": "v1", "kind": "List", "items": items }), output).map(Some)
         }
     }

@@ -8,13 +8,17 @@ use baton_client::render::pods::PodNames;
 use baton_core::report::printable;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, ResourceExt, api::ListParams, core::Selector};
+use kube::{
+    Api, ResourceExt,
+    api::ListParams,
+    core::{ApiResource, DynamicObject, Selector},
+};
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     Output, PluginError,
-    session::{Access, Kind, api_call},
+    session::{Access, Kind, Session, api_call},
 };
 
 /// Maximum number of concurrent requests for the pods of several clusters.
@@ -41,19 +45,37 @@ impl Access {
     }
 
     pub(super) async fn find<K: Kind>(&self, name: &str) -> Result<Option<K>, PluginError> {
-        self.reader(Output::Text).find(name).await
+        let found = api_call("read the resource", self.untyped::<K>().get_opt(name)).await?;
+        found.map(|found| self.reader(Output::Text).parse(&found)).transpose()
     }
 
     pub(super) async fn get<K: Kind>(&self, name: &str) -> Result<K, PluginError> {
         self.reader(Output::Text).get(name).await
     }
 
-    pub(super) async fn all<K: Kind>(&self) -> Result<Vec<K>, PluginError> {
-        self.reader(Output::Text).all().await
+    pub(super) fn untyped<K: Kind>(&self) -> Api<DynamicObject> {
+        Api::namespaced_with(self.client.clone(), &self.namespace, &ApiResource::erase::<K>(&()))
+    }
+
+    /// Reads an object without parsing it, so it gains no default and keeps the fields of newer releases.
+    pub(super) async fn stored<K: Kind>(&self, name: &str) -> Result<DynamicObject, PluginError> {
+        let found = api_call("read the resource", self.untyped::<K>().get_opt(name)).await?;
+        let kind = K::kind(&()).into_owned();
+        found.ok_or_else(|| PluginError::Missing { kind, name: name.to_owned(), namespace: self.namespace.clone() })
+    }
+
+    pub(super) async fn all_stored<K: Kind>(&self) -> Result<Vec<DynamicObject>, PluginError> {
+        Ok(api_call("list the resources", self.untyped::<K>().list(&ListParams::default())).await?.items)
+    }
+
+    /// Lists the clusters of all namespaces.
+    pub(super) async fn clusters_everywhere(&self) -> Result<Vec<DynamicObject>, PluginError> {
+        let api = Api::all_with(self.client.clone(), &ApiResource::erase::<MysqlCluster>(&()));
+        Ok(api_call("list the MysqlClusters", api.list(&ListParams::default())).await?.items)
     }
 
     pub(super) async fn records(&self, cluster: &str) -> Result<Vec<MysqlFailover>, PluginError> {
-        self.reader(Output::Text).records(cluster).await
+        self.reader(Output::Text).of_cluster(cluster).await
     }
 
     /// Returns the names of a cluster's instances and of the pods that its `podSelector` selects. Names are only a
@@ -91,28 +113,19 @@ impl Access {
 }
 
 impl Reader<'_> {
-    pub(super) async fn find<K: Kind>(self, name: &str) -> Result<Option<K>, PluginError> {
-        self.prepare(api_call("read the resource", self.access.api::<K>().get_opt(name)).await?)
-    }
-
     pub(super) async fn get<K: Kind>(self, name: &str) -> Result<K, PluginError> {
-        let missing = || PluginError::Missing {
-            kind: K::kind(&()).into_owned(),
-            name: name.to_owned(),
-            namespace: self.access.namespace.clone(),
-        };
-        self.find(name).await?.ok_or_else(missing)
+        self.parse(&self.access.stored::<K>(name).await?)
     }
 
-    pub(super) async fn all<K: Kind>(self) -> Result<Vec<K>, PluginError> {
-        let params = ListParams::default();
-        self.prepare(api_call("list the resources", self.access.api::<K>().list(&params)).await?.items)
+    /// Lists the objects that can be parsed.
+    pub(super) async fn readable<K: Kind>(self) -> Result<Vec<K>, PluginError> {
+        Ok(self.access.all_stored::<K>().await?.iter().flat_map(|it| self.parse(it)).collect())
     }
 
-    /// Lists the clusters of all namespaces.
-    pub(super) async fn clusters_everywhere(self) -> Result<Vec<MysqlCluster>, PluginError> {
-        let (api, params) = (Api::<MysqlCluster>::all(self.access.client.clone()), ListParams::default());
-        self.prepare(api_call("list the MysqlClusters", api.list(&params)).await?.items)
+    pub(super) fn parse<K: Kind>(self, stored: &DynamicObject) -> Result<K, PluginError> {
+        let name = format!("{} {}/{}", K::kind(&()), stored.namespace().unwrap_or_default(), stored.name_any());
+        let unreadable = |error| PluginError::Format(format!("{name}: {error}; correct it, or upgrade the plugin"));
+        self.prepare(serde_json::from_value(json!(stored)).map_err(unreadable)?)
     }
 
     /// Reads a cluster, and adds the downtimes and maintenance windows of its `MysqlRegistration` to
@@ -120,17 +133,16 @@ impl Reader<'_> {
     pub(super) async fn cluster(self, name: &str) -> Result<MysqlCluster, PluginError> {
         let mut cluster: MysqlCluster = self.get(name).await?;
         // A user who may not read registrations still gets the cluster.
-        let registrations: Vec<MysqlRegistration> = self.all().await.unwrap_or_default();
+        let registrations: Vec<MysqlRegistration> = self.readable().await.unwrap_or_default();
         let registered = registrations.into_iter().filter(|one| one.name_any() == name);
         cluster.spec.maintenance.extend(registered.flat_map(|one| one.spec.rests()));
         Ok(cluster)
     }
 
-    /// Lists the failover records of a cluster.
-    pub(super) async fn records(self, cluster: &str) -> Result<Vec<MysqlFailover>, PluginError> {
-        let mut all: Vec<MysqlFailover> = self.all().await?;
-        all.retain(|record| record.spec.cluster_name == cluster);
-        Ok(all)
+    /// Lists the objects whose `spec.clusterName` is `cluster`.
+    pub(super) async fn of_cluster<K: Kind>(self, cluster: &str) -> Result<Vec<K>, PluginError> {
+        let all = self.access.all_stored::<K>().await?;
+        all.iter().filter(|it| it.data["spec"]["clusterName"] == cluster).map(|it| self.parse(it)).collect()
     }
 
     /// Escapes the strings in the resource `read` for the terminal, unless this reader returns them as stored.
@@ -142,6 +154,14 @@ impl Reader<'_> {
         let value = serde_json::to_value(&read).map_err(fault)?;
         let safe = escaped(&value);
         if safe == value { Ok(read) } else { serde_json::from_value(safe).map_err(fault) }
+    }
+}
+
+impl Session {
+    /// Parses the clusters, and prints an error for each one that is left out.
+    pub(super) fn parse_each(&mut self, stored: &[DynamicObject], output: Output) -> Vec<MysqlCluster> {
+        let parse = |it| self.access.reader(output).parse(it).map_err(|error| self.note(&format!("error: {error}")));
+        stored.iter().flat_map(parse).collect()
     }
 }
 

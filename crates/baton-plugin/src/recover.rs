@@ -14,7 +14,7 @@ use baton_core::{
     model::{gtid::GtidSet, id::ServerAddr},
     report::prediction::OperatorResponse,
 };
-use kube::{ResourceExt, api::PostParams};
+use kube::ResourceExt;
 use serde_json::json;
 
 use super::{
@@ -24,7 +24,7 @@ use super::{
     live,
     logs::Operator,
     output, resolve,
-    session::{MANAGER, api_call},
+    session::{POST, api_call},
 };
 
 /// Arguments of `recover`.
@@ -73,7 +73,7 @@ pub(crate) async fn run(session: &mut Session, args: &RecoverArgs) -> Result<Com
     let request = primary.map(|primary| request(args, (primary, &accepted), gone, &user));
     if args.dry_run && matches!(args.output, Output::Json | Output::Yaml) {
         let mut value = json!(response);
-        value["request"] = request.as_ref().map(output::value).transpose()?.unwrap_or_default();
+        value["request"] = request.as_ref().map(output::value).unwrap_or_default();
         session.print(&output::text(&value, args.output)?)?;
     } else {
         print_progress(session, !args.dry_run && !args.output.is_text(), &text::plan(&plan, &cluster, &pods))?;
@@ -142,8 +142,7 @@ async fn submit(
     request: &MysqlFailover,
     pods: &PodNames,
 ) -> Result<CommandOutcome, PluginError> {
-    let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let created = api_call("create the MysqlFailover", session.access.api().create(&params, request)).await?;
+    let created = api_call("create the MysqlFailover", session.access.api().create(&POST, request)).await?;
     let name = created.name_any();
     let history = command(&session.access.namespace, &format!("history {name}"));
     let detach_hint = format!("the recovery continues; check it with {history}");

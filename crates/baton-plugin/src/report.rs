@@ -11,7 +11,7 @@ use baton_api::v1alpha1::{
     LABEL_FLEET, MysqlBackup, MysqlBackupSchedule, MysqlCluster, MysqlDatabase, MysqlFailover, MysqlFleet,
     MysqlOperation, MysqlRegistration, MysqlSwitchover, MysqlUser,
 };
-use baton_client::render::{instances, pods::PodNames};
+use baton_client::render::pods::PodNames;
 use baton_core::report::printable;
 use flate2::{Compression, write::GzEncoder};
 use jiff::{SignedDuration, Timestamp};
@@ -20,7 +20,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::{
-    CommandOutcome, PluginError, Session,
+    Access, CommandOutcome, PluginError, Session,
     anonymize::Anonymizer,
     live,
     log_line::{Line, LogFilter, readable},
@@ -79,35 +79,27 @@ pub async fn run(session: &mut Session, args: &ReportArgs) -> Result<CommandOutc
 /// Path of a resource in the bundle, and the resource as JSON.
 type Found = (String, Value);
 
-fn add<K: Kind>(found: &mut Vec<Found>, objects: &[K]) -> Result<(), PluginError> {
+/// Lists the objects of a kind as they are stored, so that the bundle also has those that cannot be parsed.
+async fn list<K: Kind>(access: &Access) -> Result<Vec<Found>, PluginError> {
     let folder = K::plural(&()).replacen("mysql", "", 1);
-    for object in objects {
-        found.push((format!("{folder}/{}.yaml", object.name_any()), output::value(object)?));
-    }
-    Ok(())
+    let stored = access.all_stored::<K>().await?;
+    Ok(stored.iter().map(|it| (format!("{folder}/{}.yaml", it.name_any()), output::value(it))).collect())
 }
 
 async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec<File>), PluginError> {
-    let (access, reader, name) = (&session.access, session.access.exact(), &args.cluster);
-    let cluster: MysqlCluster = reader.get(name).await?;
-    let records = reader.records(name).await?;
-    let mut switchovers: Vec<MysqlSwitchover> = reader.all().await?;
-    switchovers.retain(|one| one.spec.cluster_name == *name);
-    let mut names: Vec<_> = records.iter().map(MysqlFailover::name_any).collect();
-    names.extend(switchovers.iter().map(ResourceExt::name_any).chain([name.clone()]));
-    names.extend(instances::all(&cluster).iter().map(|instance| instance.name.clone()));
-    let mut resources = Vec::new();
-    add(&mut resources, std::slice::from_ref(&cluster))?;
-    add(&mut resources, &records)?;
-    add(&mut resources, &switchovers)?;
-    add::<MysqlOperation>(&mut resources, &reader.all().await?)?;
+    let (access, name) = (&session.access, &args.cluster);
+    let cluster = access.stored::<MysqlCluster>(name).await?;
+    let mut resources = vec![(format!("clusters/{name}.yaml"), output::value(&cluster))];
+    resources.extend(list::<MysqlFailover>(access).await?);
+    resources.extend(list::<MysqlSwitchover>(access).await?);
+    resources.extend(list::<MysqlOperation>(access).await?);
     // An older operator does not have these kinds.
-    add::<MysqlRegistration>(&mut resources, &reader.all().await.unwrap_or_default())?;
-    add::<MysqlUser>(&mut resources, &reader.all().await.unwrap_or_default())?;
-    add::<MysqlDatabase>(&mut resources, &reader.all().await.unwrap_or_default())?;
-    add::<MysqlBackup>(&mut resources, &reader.all().await.unwrap_or_default())?;
-    add::<MysqlBackupSchedule>(&mut resources, &reader.all().await.unwrap_or_default())?;
-    add::<MysqlFleet>(&mut resources, &reader.all().await.unwrap_or_default())?;
+    resources.extend(list::<MysqlRegistration>(access).await.unwrap_or_default());
+    resources.extend(list::<MysqlUser>(access).await.unwrap_or_default());
+    resources.extend(list::<MysqlDatabase>(access).await.unwrap_or_default());
+    resources.extend(list::<MysqlBackup>(access).await.unwrap_or_default());
+    resources.extend(list::<MysqlBackupSchedule>(access).await.unwrap_or_default());
+    resources.extend(list::<MysqlFleet>(access).await.unwrap_or_default());
     resources.retain(|(_, object)| match object["kind"].as_str() {
         // The query and the messages of a fleet name hosts in forms that the anonymizer does not recognize.
         Some("MysqlFleet") if args.anonymise => false,
@@ -115,6 +107,9 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
         Some("MysqlCluster" | "MysqlRegistration") => object["metadata"]["name"] == *name,
         _ => object["spec"]["clusterName"] == *name,
     });
+    let instances = cluster.data["status"]["instances"].as_array().into_iter().flatten();
+    let named = resources.iter().map(|(_, object)| &object["metadata"]).chain(instances);
+    let names: Vec<_> = named.filter_map(|it| it["name"].as_str().map(str::to_owned)).collect();
     let file = |path: &str, about: &str, text| File { path: path.to_owned(), about: about.to_owned(), text };
     let missing = |error: PluginError| format!("not collected: {}\n", flattened(&error.to_string()));
     let since = session.now() - args.since;
@@ -122,7 +117,7 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
     let texts = vec![
         file("versions.txt", "versions of the plugin, Kubernetes and the operator", versions(session, args).await),
         file("events.txt", "Events of the cluster and its failovers and switchovers", {
-            let found = reader.all().await;
+            let found = access.exact().readable().await;
             found.map_or_else(missing, |found| events(found, &names))
         }),
         file("log.txt", "operator log lines for this cluster, and the logs of its Jobs", {

@@ -39,7 +39,7 @@ pub(super) async fn find(access: &Access, text: &str) -> Result<Named, PluginErr
 
 /// Finds the record `shop-epoch-7` as `shop-7`, and the reverse. `kind` is what the error reports as missing.
 async fn by_other_name(access: &Access, name: &str, kind: &str) -> Result<Named, PluginError> {
-    let found = records::find(&access.all::<MysqlFailover>().await?, name).cloned();
+    let found = records::find(&access.reader(crate::Output::Text).readable::<MysqlFailover>().await?, name).cloned();
     let missing = || PluginError::Missing { kind: kind.into(), name: name.into(), namespace: access.namespace.clone() };
     Ok(Named::Record(Box::new(found.ok_or_else(missing)?)))
 }

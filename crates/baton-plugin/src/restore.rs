@@ -12,16 +12,12 @@ use baton_api::v1alpha1::{
 };
 use baton_client::render::backups;
 use jiff::Timestamp;
-use kube::{
-    Api, ResourceExt,
-    api::PostParams,
-    core::{ApiResource, DynamicObject},
-};
+use kube::{ResourceExt, core::DynamicObject};
 use serde_json::{Value, json};
 
 use super::{
     CommandOutcome, PluginError, Session, Wait, backup, output, rollout,
-    session::{MANAGER, api_call},
+    session::{POST, api_call},
 };
 
 /// Arguments of `restore`.
@@ -61,10 +57,8 @@ pub(crate) async fn run(session: &mut Session, args: &RestoreArgs) -> Result<Com
     }
     let object: DynamicObject =
         serde_json::from_value(manifest).map_err(|error| PluginError::Format(error.to_string()))?;
-    let (client, kind) = (session.access.client.clone(), ApiResource::erase::<MysqlCluster>(&()));
-    let api: Api<DynamicObject> = Api::namespaced_with(client, &session.access.namespace, &kind);
-    let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    api_call("create the MysqlCluster", api.create(&params, &object)).await?;
+    let api = session.access.untyped::<MysqlCluster>();
+    api_call("create the MysqlCluster", api.create(&POST, &object)).await?;
     session.print(&format!("mysqlcluster.{GROUP}/{} created", args.name))?;
     if !args.wait.wait {
         return Ok(CommandOutcome::Done);

@@ -11,17 +11,14 @@ use baton_api::v1alpha1::{
 };
 use baton_client::render::{cluster::condition, command, instances};
 use jiff::Timestamp;
-use kube::{
-    ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::{ResourceExt, api::Patch};
 use serde_json::json;
 
 use super::{
     CommandOutcome, PluginError, Session, Wait,
     follow::{FollowOptions, Progress, follow, pickup_warning},
     resolve,
-    session::{MANAGER, api_call},
+    session::{PATCH, api_call},
 };
 
 /// Prints each change of the rollout's progress, until the instances are up to date or a problem blocks them.
@@ -82,9 +79,8 @@ pub(crate) async fn rotate_passwords(session: &mut Session, name: &str) -> Resul
 
 /// Sets an annotation of the cluster to the current time.
 pub(super) async fn annotate(session: &Session, name: &str, annotation: &str) -> Result<(), PluginError> {
-    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let patch = Patch::Merge(json!({ "metadata": { "annotations": { annotation: session.now().to_string() } } }));
-    api_call("update the MysqlCluster", session.access.api::<MysqlCluster>().patch(name, &params, &patch)).await?;
+    api_call("update the MysqlCluster", session.access.api::<MysqlCluster>().patch(name, &PATCH, &patch)).await?;
     Ok(())
 }
 

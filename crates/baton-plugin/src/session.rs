@@ -5,6 +5,7 @@ use std::{
     future::Future,
     io::{self, Write},
     path::PathBuf,
+    sync::LazyLock,
     time::Duration,
 };
 
@@ -16,7 +17,10 @@ use baton_core::report::printable;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use k8s_openapi::{NamespaceResourceScope, api::authentication::v1::SelfSubjectReview};
-use kube::{Api, Client, Resource, api::PostParams};
+use kube::{
+    Api, Client, Resource,
+    api::{PatchParams, PostParams},
+};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::PluginError;
@@ -26,7 +30,10 @@ use super::PluginError;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Field manager for all objects that the plugin creates or patches.
-pub(super) const MANAGER: &str = "kubectl-baton";
+const MANAGER: &str = "kubectl-baton";
+pub(super) static POST: LazyLock<PostParams> =
+    LazyLock::new(|| PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() });
+pub(super) static PATCH: LazyLock<PatchParams> = LazyLock::new(|| PatchParams::apply(MANAGER));
 
 /// Runs an API request with the plugin's timeout. `what` completes the error message "cannot ...".
 pub(super) async fn api_call<T>(
@@ -132,7 +139,7 @@ impl Session {
 
     /// Prints the command's result, which may have several lines, on standard output.
     pub(super) fn print(&mut self, text: &str) -> io::Result<()> {
-        print(&mut self.terminal.out, text)
+        print(&mut self.terminal.out, text).or_else(unless_closed)
     }
 
     /// Prints one line on standard error.
@@ -142,7 +149,7 @@ impl Session {
 
     /// Prints several lines on standard error.
     pub(super) fn notes(&mut self, text: &str) -> io::Result<()> {
-        print(&mut self.terminal.notes, text)
+        print(&mut self.terminal.notes, text).or_else(unless_closed)
     }
 
     /// Returns the Kubernetes user name from a `SelfSubjectReview`, or the local user name if that fails.
@@ -155,8 +162,13 @@ impl Session {
     }
 }
 
+/// A command continues after its reader has closed the pipe, so that the exit code tells its outcome.
+fn unless_closed(error: io::Error) -> io::Result<()> {
+    if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) }
+}
+
 /// Writes `text` with control characters other than line feeds escaped. All output of the plugin goes through this
 /// function. Line feeds inside values were already escaped when the values were read.
-fn print(to: &mut dyn Write, text: &str) -> io::Result<()> {
+pub(super) fn print(to: &mut dyn Write, text: &str) -> io::Result<()> {
     writeln!(to, "{}", printable::lines(text.trim_end()))
 }

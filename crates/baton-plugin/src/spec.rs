@@ -3,17 +3,14 @@
 
 use baton_api::v1alpha1::MysqlCluster;
 use baton_client::{changes, render::gitops};
-use kube::{
-    ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::{ResourceExt, api::Patch};
 use serde_json::Value;
 
 use super::{
     CommandOutcome, Output, PluginError, Session, Wait,
     follow::{FollowOptions, Progress, follow, print_progress},
     output,
-    session::{MANAGER, api_call},
+    session::{PATCH, api_call},
 };
 
 /// Maximum number of patch attempts. An attempt is repeated only after a conflict with a concurrent write.
@@ -41,14 +38,13 @@ pub(super) async fn change(
     change: Change<'_>,
     value: impl Fn(&MysqlCluster) -> Result<Value, PluginError>,
 ) -> Result<CommandOutcome, PluginError> {
-    let api = session.access.api::<MysqlCluster>();
-    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    let api = session.access.untyped::<MysqlCluster>();
     let mut attempt = 1;
     let (before, after) = loop {
         let before: MysqlCluster = session.access.exact().get(change.cluster).await?;
         let patch = changes::spec(&before, change.field, &value(&before)?, change.pause.as_deref());
         let patch = Patch::Merge(patch);
-        match Box::pin(api_call("update the MysqlCluster", api.patch(change.cluster, &params, &patch))).await {
+        match Box::pin(api_call("update the MysqlCluster", api.patch(change.cluster, &PATCH, &patch))).await {
             Ok(after) => break (before, after),
             Err(error) if error.is_conflict() && attempt < ATTEMPTS_MAX => attempt += 1,
             Err(error) => return Err(error.into()),
@@ -70,7 +66,7 @@ pub(super) async fn change(
         };
         ended = Box::pin(follow(session, options, poll)).await?;
     }
-    if let Some(text) = output::object(&after, change.output)? {
+    if let Some(text) = output::object(&output::cluster(&after, change.output), change.output)? {
         session.print(&text)?;
     }
     Ok(ended)

@@ -39,39 +39,37 @@ pub struct StatusArgs {
 /// # Errors
 /// [`PluginError`] if the resources cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, args: &StatusArgs) -> Result<CommandOutcome, PluginError> {
-    let reader = session.access.reader(args.output);
-    let text = match &args.cluster {
-        Some(name) => {
-            let cluster: MysqlCluster = reader.get(name).await?;
-            match output::object(&cluster, args.output)? {
-                Some(text) => text,
-                None => {
-                    let pods = session.access.pod_names(&cluster).await;
-                    detail(&cluster, &reader.records(name).await?, &pods, session.now())
-                }
-            }
+    let stored = match &args.cluster {
+        Some(name) => vec![session.access.stored::<MysqlCluster>(name).await?],
+        None if args.everywhere => session.access.clusters_everywhere().await?,
+        None => session.access.all_stored::<MysqlCluster>().await?,
+    };
+    let values: Vec<_> = stored.iter().map(|it| output::cluster(it, args.output)).collect();
+    let mut outcome = CommandOutcome::Done;
+    let text = match (&args.cluster, stored.first()) {
+        (Some(_), _) if !args.output.is_text() => output::object(&values.first(), args.output)?.unwrap_or_default(),
+        (None, _) if !args.output.is_text() => output::objects(&values, args.output)?.unwrap_or_default(),
+        (Some(name), Some(stored)) => {
+            let cluster = session.access.reader(args.output).parse(stored)?;
+            let pods = session.access.pod_names(&cluster).await;
+            detail(&cluster, &session.access.records(name).await?, &pods, session.now())
         }
-        None => {
-            let clusters = if args.everywhere { reader.clusters_everywhere().await? } else { reader.all().await? };
-            match output::objects(&clusters, args.output)? {
-                Some(text) => text,
-                None if clusters.is_empty() => {
-                    let note = match args.everywhere {
-                        true => "no MysqlCluster found in any namespace".to_owned(),
-                        false => format!(
-                            "no MysqlCluster found in namespace {}; use -A for all namespaces",
-                            session.access.namespace
-                        ),
-                    };
-                    session.note(&note)?;
-                    return Ok(CommandOutcome::Done);
-                }
-                None => list(&clusters, &session.access.pod_names_of_each(&clusters).await, args, session.now()),
+        (None, Some(_)) => {
+            let clusters = session.parse_each(&stored, args.output);
+            if clusters.len() < stored.len() {
+                outcome = CommandOutcome::Failed;
             }
+            list(&clusters, &session.access.pod_names_of_each(&clusters).await, args, session.now())
+        }
+        (_, None) => {
+            let own = format!("namespace {}; use -A for all namespaces", session.access.namespace);
+            let place = if args.everywhere { "any namespace" } else { &own };
+            session.note(&format!("no MysqlCluster found in {place}"))?;
+            return Ok(outcome);
         }
     };
     session.print(&text)?;
-    Ok(CommandOutcome::Done)
+    Ok(outcome)
 }
 
 /// Formats a table with one row per cluster. `pods` has one entry per cluster.

@@ -11,13 +11,13 @@ use baton_client::{
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::{ResourceExt, api::PostParams};
+use kube::ResourceExt;
 
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
     follow::{Progress, follow_created, pickup_warning},
     resolve,
-    session::{MANAGER, api_call},
+    session::{POST, api_call},
 };
 
 /// Arguments of `switchover`.
@@ -51,8 +51,7 @@ pub async fn run(session: &mut Session, args: &SwitchoverArgs) -> Result<Command
     let pods = session.access.pod_names(&cluster).await;
     let to = args.to.as_ref().map(|to| resolve::server(&cluster, &pods, to)).transpose()?;
     let wanted = with_owner(object(args, to, session.user().await), &cluster.metadata);
-    let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let created = api_call("create the MysqlSwitchover", session.access.api().create(&params, &wanted)).await?;
+    let created = api_call("create the MysqlSwitchover", session.access.api().create(&POST, &wanted)).await?;
     let name = created.name_any();
     let detach_hint = format!(
         "the switchover continues; check it with `kubectl -n {} get mysqlswitchover {name}`",

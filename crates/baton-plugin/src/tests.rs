@@ -1,6 +1,7 @@
 //! Fixtures for the plugin's tests: resources in typical states, and a terminal that captures output.
 
 mod every_field;
+mod stored;
 
 use std::{
     io::{self, Write},
@@ -455,4 +456,12 @@ async fn commands_accept_both_names_of_a_record() {
         crate::ack::run(&mut session, &args).await.unwrap();
         assert!(session.access.get::<MysqlFailover>(stored).await.unwrap().acknowledger().is_some());
     }
+}
+
+#[tokio::test]
+async fn closed_pipe_does_not_hide_the_outcome() {
+    let server = with(&degraded());
+    let (mut session, _) = session(&server);
+    session.terminal.out = Box::new(io::pipe().unwrap().1);
+    assert_eq!(doctor::run(&mut session, None, Output::Text).await.unwrap(), crate::CommandOutcome::Failed);
 }

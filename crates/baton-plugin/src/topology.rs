@@ -28,11 +28,12 @@ pub struct TopologyArgs {
 /// # Errors
 /// [`PluginError`] if the cluster cannot be read or the output cannot be written.
 pub async fn run(session: &mut Session, args: &TopologyArgs) -> Result<CommandOutcome, PluginError> {
-    let cluster: MysqlCluster = session.access.reader(args.output).get(&args.cluster).await?;
-    if let Some(text) = output::object(&cluster, args.output)? {
+    let stored = session.access.stored::<MysqlCluster>(&args.cluster).await?;
+    if let Some(text) = output::object(&output::cluster(&stored, args.output), args.output)? {
         session.print(&text)?;
         return Ok(CommandOutcome::Done);
     }
+    let cluster: MysqlCluster = session.access.reader(args.output).parse(&stored)?;
     let path = format!("live/{}", cluster.metadata.uid.as_deref().unwrap_or_default());
     let response = live::query::<Servers>(&session.access, &args.operator, &cluster, &path).await;
     let response = response.and_then(|response| session.access.reader(args.output).prepare(response));

@@ -70,3 +70,40 @@ fn completion_scripts_are_generated_for_each_shell() {
         assert!(code == 0 && script.contains("kubectl-baton") && script.contains("switchover"), "{script}");
     }
 }
+
+#[test]
+fn completion_ends_quietly_on_a_closed_pipe() {
+    let closed = std::io::pipe().unwrap().1;
+    let output = Command::new(env!("CARGO_BIN_EXE_baton"))
+        .args(["kubectl", "completion", "bash"])
+        .stdout(closed)
+        .output()
+        .unwrap();
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
+
+/// The kubeconfig has a password for a plain HTTP server and an empty namespace, and follows a missing file.
+#[tokio::test]
+async fn kubeconfig_and_connection_flags_work_as_in_kubectl() {
+    let echo = async |request: axum::extract::Request| {
+        let message = format!("{} {:?}", request.uri().path(), request.headers().get("authorization"));
+        (axum::http::StatusCode::FORBIDDEN, message)
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let kubeconfig = serde_json::json!({
+        "current-context": "c",
+        "contexts": [{ "name": "c", "context": { "cluster": "c", "user": "u", "namespace": "" } }],
+        "clusters": [{ "name": "c", "cluster": { "server": format!("http://{}", listener.local_addr().unwrap()) } }],
+        "users": [{ "name": "u", "user": { "username": "a", "password": "a" } }],
+    });
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(echo)).into_future());
+    let folder = Folder::new().unwrap();
+    fs::write(folder.path().join("config"), kubeconfig.to_string()).unwrap();
+    let empty = ["-n", "", "--context", "", "--kubeconfig", ""];
+    for (flags, namespace) in [(&empty[..], "default"), (&["-n", "first", "-n", "last"], "last")] {
+        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_baton"));
+        command.args(["kubectl", "status"]).args(flags).current_dir(folder.path()).env("KUBECONFIG", "missing::config");
+        let error = String::from_utf8(command.output().await.unwrap().stderr).unwrap();
+        assert!(error.contains(&format!("/namespaces/{namespace}/mysqlclusters None")), "{error}");
+    }
+}

@@ -52,7 +52,7 @@ pub async fn infer() -> Result<Config, LoadError> {
 /// # Errors
 /// [`LoadError`].
 pub async fn from_kubeconfig(path: Option<&Path>, context: Option<&str>) -> Result<Config, LoadError> {
-    let file = path.map_or_else(Kubeconfig::read, Kubeconfig::read_from)?;
+    let file = path.map_or_else(read_default, Kubeconfig::read_from)?;
     let name = context.or(file.current_context.as_deref()).ok_or(KubeconfigError::CurrentContextNotSet)?;
     let context = file.contexts.iter().find(|one| one.name == name).and_then(|one| one.context.as_ref());
     let context = context.ok_or_else(|| KubeconfigError::LoadContext(name.to_owned()))?;
@@ -65,11 +65,25 @@ pub async fn from_kubeconfig(path: Option<&Path>, context: Option<&str>) -> Resu
     };
     let url = &config.cluster_url;
     let tls = url.scheme_str() != Some("http");
+    if !tls {
+        // As in kubectl, a password is never sent in plain text.
+        config.auth_info.password = None;
+    }
+    if config.default_namespace.is_empty() {
+        config.default_namespace.push_str("default");
+    }
     let to = Destination { tls, host: url.host().unwrap_or_default(), port: url.port_u16() };
     let proxy = select(to, cluster.proxy_url.as_deref(), |name| std::env::var(name).ok());
     let proxy = proxy.map(|url| url.parse()).transpose();
     config.proxy_url = proxy.map_err(|error| LoadError::Proxy(KubeconfigError::ParseProxyUrl(error)))?;
     Ok(config)
+}
+
+/// Skips the missing files in `KUBECONFIG`, as kubectl does, unless all are missing.
+fn read_default() -> Result<Kubeconfig, KubeconfigError> {
+    let paths = std::env::var_os("KUBECONFIG").unwrap_or_default();
+    let present = std::env::split_paths(&paths).filter(|path| path.try_exists().unwrap_or(true));
+    present.map(Kubeconfig::read_from).reduce(|merged, next| merged?.merge(next?)).unwrap_or_else(Kubeconfig::read)
 }
 
 /// Builds the configuration without kube's loader, which fails on proxy variables that kubectl accepts, such as a

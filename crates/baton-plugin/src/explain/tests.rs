@@ -33,7 +33,7 @@ fn each_state_is_explained() {
 #[test]
 fn json_output_has_readiness_blockers_and_the_last_failover() {
     let cluster = cluster(after_failover());
-    let report = as_json(&cluster, &[switched_over(), succeeded()].map(record), now()).unwrap();
+    let report = as_json(&cluster, &[switched_over(), succeeded()].map(record), now());
     let ready = &report["failoverReady"];
     assert_eq!((&ready["status"], &ready["reason"]), (&json!("False"), &json!("Blocked")));
     let held = "failover shop-7 started a 1h cooldown (42m left); clear it with `kubectl baton -n prod ack shop-7`";

@@ -102,7 +102,7 @@ async fn status_prints_every_field() {
     }
 }
 
-async fn write_report(to: &std::path::Path, anonymise: bool) {
+pub(super) async fn write_report_from(server: &ApiServer, to: &std::path::Path, anonymise: bool) {
     let operator = Operator { namespace: None, selector: "app=baton".to_owned() };
     let args = report::ReportArgs {
         cluster: "shop".to_owned(),
@@ -111,14 +111,14 @@ async fn write_report(to: &std::path::Path, anonymise: bool) {
         anonymise,
         to: Some(to.to_owned()),
     };
-    Box::pin(report::run(&mut session(&server()).0, &args)).await.unwrap();
+    Box::pin(report::run(&mut session(server).0, &args)).await.unwrap();
 }
 
 #[tokio::test]
 async fn anonymized_report_has_no_fleet() {
     let folder = tempfile::TempDir::new().unwrap();
     let to = folder.path().join("report");
-    write_report(&to, true).await;
+    write_report_from(&server(), &to, true).await;
     assert!(to.join("clusters").exists() && !to.join("fleets").exists());
 }
 
@@ -126,7 +126,7 @@ async fn anonymized_report_has_no_fleet() {
 async fn report_has_every_field_that_is_no_secret() {
     let folder = tempfile::TempDir::new().unwrap();
     let to = folder.path().join("report");
-    write_report(&to, false).await;
+    write_report_from(&server(), &to, false).await;
     for (plural, mut given) in objects() {
         let text = std::fs::read_to_string(to.join(plural.trim_start_matches("mysql")).join("shop.yaml")).unwrap();
         redact::resource(&mut given);
