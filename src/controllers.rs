@@ -9,7 +9,7 @@ pub mod fleet;
 pub(crate) mod hooks;
 pub mod instances;
 pub(crate) mod model;
-mod optional_kinds;
+pub(crate) mod optional_kinds;
 pub(crate) mod proxy;
 pub mod quarantine;
 pub mod routing;

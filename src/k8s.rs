@@ -26,3 +26,14 @@ pub(crate) use baton_client::{names, restored};
 pub use crate::compat::client::{changes, registrations};
 #[doc(hidden)]
 pub use crate::compat::k8s_paths::*;
+
+use std::sync::LazyLock;
+
+use kube::api::{PatchParams, PostParams};
+
+use crate::v1alpha1::FIELD_MANAGER;
+
+/// Parameters that name the operator as the field manager.
+pub(crate) static POST: LazyLock<PostParams> =
+    LazyLock::new(|| PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() });
+pub(crate) static PATCH: LazyLock<PatchParams> = LazyLock::new(|| PatchParams::apply(FIELD_MANAGER));

@@ -16,12 +16,16 @@ use kube::{
 use tokio::time::sleep;
 
 use super::{
+    control_loop::while_leading,
     shared::Shared,
     unreadable::{self, Events},
 };
-use crate::k8s::{
-    cache::{self, Trim},
-    deadline::call,
+use crate::{
+    k8s::{
+        cache::{self, Trim},
+        deadline::call,
+    },
+    v1alpha1::MysqlOperation,
 };
 
 /// Pause before the next attempt when the CRD or a permission is missing.
@@ -49,6 +53,12 @@ where
         [] => vec![start(Api::all(shared.client.clone()))],
         names => names.iter().map(|name| start(Api::namespaced(shared.client.clone(), name))).collect(),
     }
+}
+
+/// Reports operations with an unknown action. The cluster controller skips them, and also runs without the Lease.
+pub(crate) async fn report_operations(shared: Shared, namespaces: Vec<String>) {
+    let watch = || stream::select_all(start::<MysqlOperation>(&shared, &namespaces)).for_each(|_| ready(()));
+    while_leading(&shared, watch).await;
 }
 
 /// Watches a kind and handles all errors. If only the permission to watch is missing, the objects are polled.

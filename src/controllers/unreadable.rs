@@ -54,19 +54,37 @@ mod tests {
         v1alpha1::MysqlFleet,
     };
 
-    #[tokio::test(start_paused = true)]
-    async fn report_is_repeated_until_it_is_stored_and_does_not_delay_the_watch() {
-        let server = ApiServer::new();
+    fn leader(server: &ApiServer) -> Shared {
         let metadata = json!({ "name": "baton", "namespace": "default" });
         let spec = json!({ "holderIdentity": "", "leaseDurationSeconds": 1 });
         let lease =
             json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec });
         server.put("leases", &lease);
+        let (shared, elector) = Shared::standby(&server.client());
+        tokio::spawn(elector.run(CancellationToken::new()));
+        shared
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn operation_with_an_unknown_action_is_reported() {
+        let server = ApiServer::new();
+        let operation = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation",
+            "metadata": { "name": "odd", "namespace": "prod" }, "spec": { "clusterName": "shop", "action": "Future" } });
+        server.put("mysqloperations", &operation);
+        let _task = spawn(crate::controllers::optional_kinds::report_operations(leader(&server), Vec::new()));
+        sleep(RETRY * 2).await;
+        let stored = server.object("mysqloperations", "prod", "odd").unwrap();
+        assert_eq!(stored["status"]["conditions"][1]["reason"], "Unreadable", "{stored}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn report_is_repeated_until_it_is_stored_and_does_not_delay_the_watch() {
+        let server = ApiServer::new();
+        let shared = leader(&server);
+        let metadata = json!({ "name": "baton", "namespace": "default" });
         let fleet =
             json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet", "metadata": metadata, "spec": 1 });
         let event = Event::Apply(serde_json::from_value(server.put("mysqlfleets", &fleet)).unwrap());
-        let (shared, elector) = Shared::standby(&server.client());
-        tokio::spawn(elector.run(CancellationToken::new()));
         server.set_faults(|call| (call.resource == "mysqlfleets").then_some(Fault::Hang));
 
         let mut events = report::<MysqlFleet>(&shared, futures::stream::iter([event]).boxed());

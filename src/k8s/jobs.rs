@@ -20,7 +20,7 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
-use kube::{Api, Client, api::PostParams};
+use kube::{Api, Client};
 
 use self::pod::{Program, Setup};
 use super::{
@@ -30,7 +30,8 @@ use super::{
 };
 use crate::{
     core::model::id::ClusterKey,
-    v1alpha1::{FIELD_MANAGER, LABEL_CLUSTER, LABEL_HOOK, LABEL_RECORD},
+    k8s::POST,
+    v1alpha1::{LABEL_CLUSTER, LABEL_HOOK, LABEL_RECORD},
 };
 
 pub use super::names::label;
@@ -182,8 +183,7 @@ impl Jobs {
     /// [`CallError`]. After a timeout the Job may exist.
     pub async fn create(&self, task: &Task<'_>) -> Result<bool, CallError> {
         let api: Api<Job> = Api::namespaced(self.client.clone(), &task.key.namespace);
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        match within(BUDGET, "create the Job", api.create(&params, &job(&self.setup, task))).await {
+        match within(BUDGET, "create the Job", api.create(&POST, &job(&self.setup, task))).await {
             Ok(_) => Ok(true),
             Err(error) if error.is_already_exists() => Ok(false),
             Err(error) => Err(error),

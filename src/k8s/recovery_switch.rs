@@ -10,7 +10,6 @@ use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{
     Api, Client, ResourceExt,
-    api::PostParams,
     runtime::watcher::{self, Event},
 };
 use tokio::sync::watch;
@@ -20,7 +19,7 @@ use super::{
     deadline::{CAS_ATTEMPTS_MAX, CallError, call},
     mirror::{self, Mirror},
 };
-use crate::v1alpha1::{FIELD_MANAGER, mysql_registration::AuditEntry};
+use crate::{k8s::POST, v1alpha1::mysql_registration::AuditEntry};
 
 /// Description of a write to the ConfigMap, for error messages.
 const WRITE: &str = "write the ConfigMap that enables or disables recoveries";
@@ -85,7 +84,6 @@ impl Switch {
     /// # Errors
     /// [`CallError`]. The change may still have taken effect.
     pub async fn put(&self, on: bool, user: &str) -> Result<(), CallError> {
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let mut attempt = 1;
         loop {
             let before =
@@ -97,7 +95,7 @@ impl Switch {
             let written = match before {
                 Some(_) => apply(&self.api, &self.name, WRITE, &object).await,
                 // Use create, because an apply would overwrite a ConfigMap that another writer has just created.
-                None => call(WRITE, self.api.create(&params, &object)).await,
+                None => call(WRITE, self.api.create(&POST, &object)).await,
             };
             match written {
                 Err(error) if (error.is_conflict() || error.is_already_exists()) && attempt < CAS_ATTEMPTS_MAX => {

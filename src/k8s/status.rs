@@ -4,7 +4,7 @@ use std::{convert::Infallible, fmt::Debug, time::Duration};
 
 use kube::{
     Api, Client, Resource, ResourceExt,
-    api::{GetParams, Patch, PatchParams, PostParams},
+    api::{GetParams, Patch, PatchParams},
     core::{Request, error_boundary::InvalidObject},
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -16,10 +16,13 @@ use super::{
     deadline::{CALL, CAS_ATTEMPTS_MAX, CallError, call, within},
     stored_cluster::StoredCluster,
 };
-use crate::v1alpha1::{
-    FIELD_MANAGER, MysqlBackup, MysqlBackupSchedule, MysqlBackupScheduleStatus, MysqlBackupStatus, MysqlClusterStatus,
-    MysqlFailover, MysqlFailoverStatus, MysqlFleet, MysqlFleetStatus, MysqlOperation, MysqlOperationStatus,
-    MysqlSwitchover, MysqlSwitchoverStatus,
+use crate::{
+    k8s::{PATCH, POST},
+    v1alpha1::{
+        MysqlBackup, MysqlBackupSchedule, MysqlBackupScheduleStatus, MysqlBackupStatus, MysqlClusterStatus,
+        MysqlFailover, MysqlFailoverStatus, MysqlFleet, MysqlFleetStatus, MysqlOperation, MysqlOperationStatus,
+        MysqlSwitchover, MysqlSwitchoverStatus,
+    },
 };
 
 /// An object whose status Baton replaces as a whole.
@@ -156,8 +159,7 @@ pub(crate) async fn replace<K: HasStatus>(
     budget: Duration,
     what: &'static str,
 ) -> Result<K, CallError> {
-    let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-    Box::pin(within(budget, what, api.replace_status(&object.name_any(), &params, object))).await
+    Box::pin(within(budget, what, api.replace_status(&object.name_any(), &POST, object))).await
 }
 
 /// Merges `fields` into the status of `object`. Returns the new object, or `None` if no field differs.
@@ -170,8 +172,7 @@ where
         return Ok(None);
     }
     let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": object.resource_version() }, "status": fields }));
-    let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
-    Ok(Some(call("write the status", api.patch_status(&object.name_any(), &params, &patch)).await?.0))
+    Ok(Some(call("write the status", api.patch_status(&object.name_any(), &PATCH, &patch)).await?.0))
 }
 
 /// Sets the conditions of an object that cannot be parsed as `K`.

@@ -10,7 +10,7 @@ use std::{
 use axum::http::{Method, Request, Response};
 use futures::{FutureExt, future::BoxFuture};
 use kube::{Client, Config, client::ClientBuilder};
-use tower::{Layer, Service, buffer::BufferLayer};
+use tower::{Service, buffer::BufferLayer, layer::layer_fn};
 
 use super::priority::PriorityLayer;
 use crate::{
@@ -29,23 +29,16 @@ const BUFFERED: usize = 1024;
 /// # Errors
 /// [`kube::Error`] when certificates or credentials in `config` cannot be used.
 pub(crate) fn client(config: Config, counter: &Counter) -> Result<Client, kube::Error> {
-    let counted = ClientBuilder::try_from(config)?.with_layer(counter);
+    let counting = layer_fn(|inner| Counted { inner, counter: counter.clone() });
+    let counted = ClientBuilder::try_from(config)?.with_layer(&counting);
     Ok(counted.with_layer(&BufferLayer::new(BUFFERED)).with_layer(&PriorityLayer::default()).build())
 }
 
-/// Tower layer that counts writes.
+/// The metrics and the clock with which writes are counted.
 #[derive(Debug, Clone)]
 pub(crate) struct Counter {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) clock: SystemClock,
-}
-
-impl<S> Layer<S> for Counter {
-    type Service = Counted<S>;
-
-    fn layer(&self, inner: S) -> Counted<S> {
-        Counted { inner, counter: self.clone() }
-    }
 }
 
 /// Service that counts the writes it passes to the inner service.
@@ -180,7 +173,7 @@ mod tests {
             let status = if request.method() == Method::PUT { 409 } else { 200 };
             Ok::<_, Infallible>(Response::builder().status(status).body(()).unwrap())
         };
-        let mut service = counter.layer(service_fn(response));
+        let mut service = Counted { inner: service_fn(response), counter: counter.clone() };
         let path = "/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlclusters/shop";
         for method in [Method::GET, Method::PATCH, Method::PUT, Method::DELETE] {
             let request = Request::builder().method(method).uri(path).body(()).unwrap();

@@ -10,6 +10,7 @@ use crate::controllers::{
     failover::finalizers::Finalizers,
     fleet, instances,
     model::Known,
+    optional_kinds,
     shared::Shared,
     tasks::{Task, spawn},
     users,
@@ -49,6 +50,7 @@ impl Controllers {
             let leading = shared.clone();
             // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
             tasks.push(spawn(self.finalizers.clone().run(shared.low_priority_client.clone(), move || leading.leads())));
+            tasks.push(spawn(optional_kinds::report_operations(shared.clone(), namespaces())));
             tasks.push(spawn(fleet::run(shared.clone(), namespaces())));
         }
         tasks

@@ -27,7 +27,7 @@ use std::time::Duration;
 use baton_client::records::translate::{read_phase, status_of};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
-use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
+use kube::{Api, Client, ResourceExt, core::DeserializeGuard};
 use tokio::sync::Mutex;
 
 use crate::{
@@ -45,7 +45,7 @@ use crate::{
         stored_cluster::{self, StoredCluster},
     },
     telemetry::metrics::phase_name,
-    v1alpha1::{FIELD_MANAGER, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
+    v1alpha1::{MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
 };
 
 /// Deadline for each API call about a `MysqlFailover` record. It is short, because these calls are on the failover
@@ -116,10 +116,6 @@ fn executed_by(name: &str, executor: Option<&str>) -> String {
         Some(executor) => format!("MysqlFailover {name} is being executed by {executor}"),
         None => format!("MysqlFailover {name} has no executor"),
     }
-}
-
-fn params() -> PostParams {
-    PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() }
 }
 
 impl Records {

@@ -122,13 +122,9 @@ impl PartialEq for Fleet {
 }
 
 impl Fleet {
-    /// Logs and skips a fleet that cannot be parsed, so that it does not stop other fleets.
+    /// Skips a fleet that cannot be parsed, so that it does not stop other fleets. Its status has the error.
     pub(crate) fn parsed(guard: FleetObject) -> Option<Self> {
-        let object = guard.0.inspect_err(|invalid| {
-            let (namespace, name) = (invalid.metadata.namespace.as_deref(), invalid.metadata.name.as_deref());
-            tracing::warn!(namespace, name, error = invalid.error, "ignoring a MysqlFleet that cannot be parsed");
-        });
-        object.ok().map(|object| Self { object, template: OnceLock::new() })
+        guard.0.ok().map(|object| Self { object, template: OnceLock::new() })
     }
 
     /// Returns the namespace and name.

@@ -13,7 +13,7 @@ use super::{
     stored::Stored,
 };
 use crate::{
-    k8s::deadline::call,
+    k8s::{POST, deadline::call},
     v1alpha1::{MysqlUser, mysql_user::ANNOTATION_COPY_OF},
 };
 
@@ -62,7 +62,7 @@ async fn write(stored: &Stored<MysqlUser>, target: &str, content: Option<&Conten
     data.extend(content.cloned().unwrap_or_default());
     if data != found.data.clone().unwrap_or_default() {
         let secret = Secret { data: Some(data), ..found };
-        call("update a Secret of spec.copySecretTo", api.replace(name, &secret::params(), &secret)).await?;
+        call("update a Secret of spec.copySecretTo", api.replace(name, &POST, &secret)).await?;
     }
     Ok(())
 }

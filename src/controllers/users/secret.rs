@@ -3,10 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::{ByteString, api::core::v1::Secret};
-use kube::{
-    Api, Client, Resource, ResourceExt,
-    api::{ObjectMeta, PostParams},
-};
+use kube::{Api, Client, Resource, ResourceExt, api::ObjectMeta};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::{ExposeSecret, SecretString};
 
@@ -14,8 +11,8 @@ use super::{
     names::is_system_schema, password, primary::Primary, problem::Problem, reconcile::Managed, user::user_name,
 };
 use crate::{
-    k8s::deadline::call,
-    v1alpha1::{FIELD_MANAGER, LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
+    k8s::{POST, deadline::call},
+    v1alpha1::{LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
 };
 
 /// The keys that Baton maintains in a generated Secret. Other keys are left alone.
@@ -96,10 +93,8 @@ pub(super) async fn ensure(
     data.retain(|key, _| !KEYS.contains(&key.as_str()));
     data.extend(content(user, password.expose_secret(), endpoint));
     match found {
-        None => drop(call("create the Secret", api.create(&params(), &secret)).await?),
-        Some(found) if found != secret => {
-            drop(call("update the Secret", api.replace(&name, &params(), &secret)).await?)
-        }
+        None => drop(call("create the Secret", api.create(&POST, &secret)).await?),
+        Some(found) if found != secret => drop(call("update the Secret", api.replace(&name, &POST, &secret)).await?),
         Some(_) => {}
     }
     Ok(Credentials { password, generated: true, trimmed: false })
@@ -151,9 +146,9 @@ pub(super) async fn pass_on(client: &Client, user: &MysqlUser, heir: &MysqlUser)
     secret.labels_mut().insert(LABEL_CLUSTER.to_owned(), heir.spec.cluster_name.clone());
     set_owner(&mut secret, heir, heir.origin().is_some_and(|origin| heir.drops(origin)));
     let written = if own == heirs {
-        call("update the Secret", api.replace(&heirs, &params(), &secret)).await
+        call("update the Secret", api.replace(&heirs, &POST, &secret)).await
     } else {
-        call("create the Secret", api.create(&params(), &secret)).await
+        call("create the Secret", api.create(&POST, &secret)).await
     };
     match written {
         Err(error) if !error.is_already_exists() => Err(error.into()),
@@ -168,17 +163,13 @@ pub(super) async fn release(client: &Client, user: &MysqlUser) -> Result<(), Pro
     if let Some(mut secret) = found.filter(|secret| is_generated(secret, user) && !secret.owner_references().is_empty())
     {
         set_owner(&mut secret, user, false);
-        call("update the Secret", api.replace(&name, &params(), &secret)).await?;
+        call("update the Secret", api.replace(&name, &POST, &secret)).await?;
     }
     Ok(())
 }
 
 fn api(client: &Client, user: &MysqlUser) -> Api<Secret> {
     Api::namespaced(client.clone(), &user.namespace().unwrap_or_default())
-}
-
-pub(super) fn params() -> PostParams {
-    PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() }
 }
 
 fn is_generated(secret: &Secret, user: &MysqlUser) -> bool {

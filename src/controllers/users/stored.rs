@@ -1,22 +1,19 @@
 //! Writes the finalizer and the status of a user or database, by compare-and-swap and only if they differ.
 
 use jiff::Timestamp;
-use kube::{
-    Api, Client, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::{Api, Client, ResourceExt, api::Patch};
 use serde_json::{Value, json};
 
 use super::{problem::Problem, reconcile::Managed};
 use crate::{
     k8s::{
+        PATCH,
         cache::{Lean, get, lean},
         conditions::{self, DesiredCondition},
         deadline::{CallError, call},
         status,
     },
     v1alpha1::{
-        FIELD_MANAGER,
         common::Truth,
         mysql_user::{FINALIZER_DROP, Origin},
     },
@@ -52,7 +49,7 @@ impl<K: Managed> Stored<K> {
         let patch =
             json!({ "metadata": { "resourceVersion": self.object.resource_version(), "finalizers": finalizers } });
         let name = self.object.name_any();
-        self.object = call("update the finalizers", self.api.patch(&name, &params(), &Patch::Merge(patch))).await?.0;
+        self.object = call("update the finalizers", self.api.patch(&name, &PATCH, &Patch::Merge(patch))).await?.0;
         Ok(())
     }
 
@@ -94,8 +91,4 @@ impl<K: Managed> Stored<K> {
         self.object = object;
         Ok(true)
     }
-}
-
-fn params() -> PatchParams {
-    PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() }
 }

@@ -4,11 +4,11 @@ use baton_client::records::translate::{cause_of, role_of};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{ResourceExt, api::Resource};
 
-use super::{Records, first_start, params, unavailable};
+use super::{Records, first_start, unavailable};
 use crate::{
     core::{failover::recovery::Recovery, model::id::ClusterKey},
     engine::ports::JournalError,
-    k8s::{apply::owned_by, deadline::within, stored_cluster::StoredCluster},
+    k8s::{POST, apply::owned_by, deadline::within, stored_cluster::StoredCluster},
     v1alpha1::{
         FINALIZER_RECOVERY, LABEL_CLUSTER, LABEL_FIRST_START, MysqlFailover, MysqlFailoverSpec,
         mysql_failover::LostRole,
@@ -25,8 +25,7 @@ impl Records {
     ) -> Result<MysqlFailover, JournalError> {
         let mut wanted = new_record(&self.key, cluster, name, recovery);
         wanted.metadata.finalizers = self.limiter.as_ref().map(|_| vec![FINALIZER_RECOVERY.to_owned()]);
-        let params = params();
-        let create = self.records.create(&params, &wanted);
+        let create = self.records.create(&POST, &wanted);
         match within(self.budget, "create the MysqlFailover", create).await {
             Ok(created) => Ok(created),
             Err(error) if error.is_forbidden() => Err(JournalError::Forbidden(error.to_string())),

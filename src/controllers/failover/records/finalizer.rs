@@ -7,11 +7,7 @@
 use std::{fmt::Debug, pin::pin, time::Duration};
 
 use futures::future::{Either, select};
-use kube::{
-    Api, Resource,
-    api::{Patch, PatchParams},
-    core::ObjectMeta,
-};
+use kube::{Api, Resource, api::Patch, core::ObjectMeta};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
@@ -20,11 +16,11 @@ use super::Records;
 use crate::{
     engine::recovery_limiter::RecoveryLimiter,
     k8s::{
-        cache,
+        PATCH, cache,
         deadline::{CallError, within},
         stored_cluster::StoredCluster,
     },
-    v1alpha1::{FIELD_MANAGER, FINALIZER_RECOVERY, MysqlFailover},
+    v1alpha1::{FINALIZER_RECOVERY, MysqlFailover},
 };
 
 /// Longest time by which a slow patch of the `MysqlCluster` delays a recovery.
@@ -65,8 +61,7 @@ where
     let finalizers: Vec<_> = others.chain(wanted.then_some(FINALIZER_RECOVERY)).collect();
     let finalizers = Some(finalizers).filter(|all| !all.is_empty());
     let patch = json!({ "metadata": { "resourceVersion": meta.resource_version, "finalizers": finalizers } });
-    let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
-    within(budget, "update the finalizers", api.patch(name, &params, &Patch::Merge(&patch))).await.map(Some)
+    within(budget, "update the finalizers", api.patch(name, &PATCH, &Patch::Merge(&patch))).await.map(Some)
 }
 
 impl Records {

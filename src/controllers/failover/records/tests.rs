@@ -30,6 +30,7 @@ use crate::{
             id::{Epoch, ServerAddr},
         },
     },
+    k8s::POST,
     testing::api_server::{ApiServer, Fault, Verb},
 };
 
@@ -281,7 +282,7 @@ async fn leader_that_resumes_its_own_recovery_changes_the_record() {
     let before = all(&server).await.remove(0);
     let resumed = journal.claim("shop-7", "a", None).await.unwrap();
     assert_eq!(resumed, recovery_of(&before).unwrap());
-    let late = journal.records.replace_status("shop-7", &params(), &before).await;
+    let late = journal.records.replace_status("shop-7", &POST, &before).await;
     assert!(matches!(late, Err(kube::Error::Api(status)) if status.is_conflict()));
 }
 
