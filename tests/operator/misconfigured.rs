@@ -3,7 +3,10 @@
 
 use std::{io::Write, net::TcpListener, thread, time::Duration};
 
-use baton::core::model::id::ServerAddr;
+use baton::{
+    core::model::id::ServerAddr,
+    testing::wait::{ensure, until},
+};
 use serde_json::{Value, json};
 
 use super::fixture::{API_SERVER, Fixture, condition, servers};
@@ -138,11 +141,14 @@ async fn unsuitable_server_settings_and_replication_cycles_are_reported() {
         let analyses = status["analyses"].as_array().cloned().unwrap_or_default();
         analyses.iter().map(|analysis| analysis["code"].as_str().unwrap().to_owned()).collect()
     };
-    let of = async |name: &str| codes(&fixture.cluster(name).await.data["status"]);
-    assert!(of("plain").await.contains(&"GtidOff".to_owned()));
+    let has = async |name: &str, code: &str| {
+        let found = codes(&fixture.cluster(name).await.data["status"]);
+        ensure(found.iter().any(|it| it == code), format!("{found:?}"))
+    };
+    until("GtidOff", async || has("plain", "GtidOff").await).await;
     fixture.condition("statement", "Ready", "True", "StatementBinlog").await;
     fixture.condition("ring", "Writable", "False", "NoPrimary").await;
-    assert!(of("ring").await.contains(&"CycleDetected".to_owned()), "{:?}", of("ring").await);
+    until("CycleDetected", async || has("ring", "CycleDetected").await).await;
 }
 
 #[tokio::test]
