@@ -88,12 +88,12 @@ impl Attempt {
         !self.has_failed && self.stop_by.is_some_and(|time| now.duration_since(time) > STOP_TIMEOUT)
     }
 
-    /// Checks whether the pod has waited too long to start. Without a pod or after a failed one, the wait counts from
-    /// the Job's last change, because an old Job needs a moment to replace its pod.
+    /// Checks whether the pod has waited too long to start. Without a pod, the wait counts from the Job's last change,
+    /// because an eviction can leave an old Job without a pod for a moment.
     fn is_overdue(&self, job: &Job, now: Timestamp) -> bool {
         let changed = job.managed_fields().iter().filter_map(|manager| manager.time.clone()).max();
-        let since = self.created.clone().filter(|_| !self.has_failed).or(changed).or(job.creation_timestamp());
-        (self.has_failed || !self.has_started) && since.is_some_and(|since| now.duration_since(since.0) > START_TIMEOUT)
+        let since = self.created.clone().or(changed).or(job.creation_timestamp());
+        !self.has_started && since.is_some_and(|since| now.duration_since(since.0) > START_TIMEOUT)
     }
 
     fn result(&self) -> Option<BackupResult> {
@@ -336,8 +336,6 @@ mod tests {
         };
         assert!(is_overdue(old, None) && is_overdue(old, Some((old, "Pending"))));
         assert!(!is_overdue(recent, None), "the pod was just evicted");
-        assert!(is_overdue(old, Some((old, "Failed"))), "a quota refuses the next pod");
-        assert!(!is_overdue(recent, Some((old, "Failed"))), "the pod has just failed");
         assert!(!is_overdue(old, Some((recent, "Pending"))) && !is_overdue(old, Some((old, "Running"))));
     }
 }
