@@ -33,6 +33,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.protected
+      name: Protected
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -84,7 +87,7 @@ spec:
                     default: 10
                     description: |-
                       Safety limit in percent. Nothing is deleted while more than this share of the fleet's MysqlCluster objects is
-                      missing from the inventory. Default: 10.
+                      missing from the inventory. Any value above 0 allows one cluster. Default: 10.
                     maximum: 100.0
                     minimum: 0.0
                     type: integer
@@ -189,9 +192,10 @@ spec:
                 - message: exactly one of sql, http and seeds must be set
                   rule: "[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1"
               template:
-                description: >-
-                  Spec of each MysqlCluster. Omit clusterName, domain and servers, which come
-                  from the inventory.
+                description: |-
+                  Spec of each MysqlCluster. Omit clusterName, domain and servers, which come from the inventory. Strings can
+                  use $(BATON_CLUSTER), $(BATON_CLUSTER_NAME), $(BATON_DOMAIN), and $(BATON_VAR_X) for a column x. The key labels
+                  holds labels for the MysqlCluster.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:
@@ -272,6 +276,23 @@ spec:
                 description: >-
                   Errors in the inventory, and MysqlCluster objects that could not be created or
                   updated; at most 20 entries.
+                items:
+                  type: string
+                type: array
+              protected:
+                description: >-
+                  Number of listed clusters whose FailoverReady condition was True when the
+                  inventory was last read.
+                format: int64
+                type: integer
+              ready:
+                description: >-
+                  Number of listed clusters whose Ready condition was True when the inventory was
+                  last read.
+                format: int64
+                type: integer
+              unprotected:
+                description: The first 20 of the other clusters, each with the reason of that condition.
                 items:
                   type: string
                 type: array

@@ -1481,6 +1481,11 @@ spec:
                             GET.
                           maxLength: 16384
                           type: string
+                        expect:
+                          description: "Regular expression that the body of the response must match, for example \"errcode\":\\s*0. Default: any body."
+                          maxLength: 1024
+                          minLength: 1
+                          type: string
                         headers:
                           additionalProperties:
                             type: string
@@ -1497,22 +1502,22 @@ spec:
                             rule: self in ['GET', 'POST', 'PUT', 'PATCH', 'DELETE']
                         secretName:
                           description: |-
-                            Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
-                            only CA to trust.
+                            Name of a Secret in this namespace. Its entries are sent as headers, unless the request uses $(secret.KEY). The
+                            key ca.crt is not sent: it holds the only CA to trust.
                           maxLength: 253
                           minLength: 1
                           type: string
                         url:
-                          description: >-
-                            URL of the request. $(NAME) is replaced by the hook variable NAME, for example
-                            $(BATON_CLUSTER).
+                          description: |-
+                            URL of the request. $(NAME) is replaced by the hook variable NAME, for example $(BATON_CLUSTER).
+                            $(secret.KEY) is replaced by a key of secretName, also in headers and body. It can hold the whole URL.
                           maxLength: 2048
                           minLength: 1
-                          pattern: ^https?://
+                          pattern: ^(https?://|[$][(]secret[.])
                           type: string
                           x-kubernetes-validations:
-                          - message: must be a URL that starts with https:// or http://
-                            rule: self.matches('^https?://')
+                          - message: must be a URL that starts with https:// or http://, or with $(secret.KEY)
+                            rule: self.matches('^(https?://|[$][(]secret[.])')
                       required:
                       - url
                       type: object
@@ -1736,6 +1741,11 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
+                    prestart:
+                      description: |-
+                        If true, the pod of a job or podTemplateName hook is started in advance, and runs the command for each event.
+                        Needs the chart value jobs.waiting. Default: false.
+                      type: boolean
                     retries:
                       default: 0
                       description: "Number of retries after a failed attempt. Default: 0."
@@ -1763,7 +1773,9 @@ spec:
                           minLength: 1
                           type: string
                         statement:
-                          description: SQL statement, with a ? placeholder for each parameter.
+                          description: |-
+                            SQL statement, with a ? placeholder for each parameter. The hook fails if a row of the result has a column named
+                            veto that is not NULL, empty or 0. That value is the message.
                           maxLength: 16384
                           minLength: 1
                           type: string
@@ -1790,6 +1802,12 @@ spec:
                         If true (default), later hooks of the same event start only after this one has
                         finished.
                       type: boolean
+                    whenUnreachable:
+                      description: Effect of a failed hook.
+                      enum:
+                      - Abort
+                      - Ignore
+                      type: string
                   required:
                   - name
                   type: object
@@ -1804,6 +1822,12 @@ spec:
                       a dns hook must set dns.rfc2136.name, and may run only on PostPrimaryFailover
                       and PostSwitchover, because other events have no new primary
                     rule: "!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))"
+                  - message: whenUnreachable applies only to http and sql hooks
+                    rule: "!has(self.whenUnreachable) || has(self.http) || has(self.sql)"
+                  - message: >-
+                      prestart needs job.command or podTemplateName; http, sql and dns hooks use a
+                      waiting Job without it
+                    rule: "!has(self.prestart) || !self.prestart || has(self.podTemplateName) || has(self.job) && has(self.job.command)"
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -2187,6 +2211,14 @@ spec:
                   - message: maintenance must end before the year 9999
                     rule: self.until < timestamp('9999-01-01T00:00:00Z')
                 maxItems: 32
+                type: array
+              otherDomains:
+                description: Further DNS names that routing.dns points at the primary.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                maxItems: 16
                 type: array
               paused:
                 default: false
@@ -2799,6 +2831,11 @@ spec:
                     required:
                     - url
                     type: object
+                  deleteWhenPruned:
+                    description: |-
+                      If true, a MysqlFleet that prunes this cluster also deletes its DNS names and Consul keys, unless they point to
+                      another cluster. Default: false.
+                    type: boolean
                   dns:
                     description: >-
                       DNS name that Baton keeps pointed at the writable primary, by dynamic update
@@ -3263,6 +3300,13 @@ spec:
                       maxLength: 128
                       minLength: 1
                       type: string
+                    replicationAddress:
+                      description: |-
+                        Address at which replicas reach this server, if they replicate over a network of their own: a host, or
+                        host:port. Default: host and port.
+                      maxLength: 262
+                      minLength: 1
+                      type: string
                     zone:
                       description: >-
                         Zone (failure domain) of the server. Used by promotion rules, promotion.within
@@ -3678,6 +3722,14 @@ spec:
                   rule: >-
                     self.mode != 'Disabled' || !(has(self.caSecretName) ||
                     has(self.clientSecretName))
+              variables:
+                additionalProperties:
+                  type: string
+                description: |-
+                  Further variables for hooks. The key business_line becomes BATON_VAR_BUSINESS_LINE. A MysqlFleet fills this in
+                  from the columns that its template names.
+                maxProperties: 32
+                type: object
             type: object
             x-kubernetes-validations:
             - message: >-
@@ -3710,8 +3762,8 @@ spec:
               rule: "!has(self.servers) || self.servers.exists(s, !has(s.promotion) || s.promotion != 'MustNot')"
             - message: promotion.maxLag requires promotion.lagQuery
               rule: "!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)"
-            - message: routing.dns requires routing.dns.name or spec.domain
-              rule: "!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)"
+            - message: routing.dns requires routing.dns.name or spec.domain, or else queries.domain
+              rule: "!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain) || has(self.queries) && has(self.queries.domain)"
             - message: >-
                 routing.primaryServiceOptions requires routing.primaryService, and
                 routing.replicaServiceOptions requires routing.replicaService
@@ -5537,6 +5589,9 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.protected
+      name: Protected
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -5588,7 +5643,7 @@ spec:
                     default: 10
                     description: |-
                       Safety limit in percent. Nothing is deleted while more than this share of the fleet's MysqlCluster objects is
-                      missing from the inventory. Default: 10.
+                      missing from the inventory. Any value above 0 allows one cluster. Default: 10.
                     maximum: 100.0
                     minimum: 0.0
                     type: integer
@@ -5693,9 +5748,10 @@ spec:
                 - message: exactly one of sql, http and seeds must be set
                   rule: "[has(self.sql), has(self.http), has(self.seeds)].filter(x, x).size() == 1"
               template:
-                description: >-
-                  Spec of each MysqlCluster. Omit clusterName, domain and servers, which come
-                  from the inventory.
+                description: |-
+                  Spec of each MysqlCluster. Omit clusterName, domain and servers, which come from the inventory. Strings can
+                  use $(BATON_CLUSTER), $(BATON_CLUSTER_NAME), $(BATON_DOMAIN), and $(BATON_VAR_X) for a column x. The key labels
+                  holds labels for the MysqlCluster.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             required:
@@ -5776,6 +5832,23 @@ spec:
                 description: >-
                   Errors in the inventory, and MysqlCluster objects that could not be created or
                   updated; at most 20 entries.
+                items:
+                  type: string
+                type: array
+              protected:
+                description: >-
+                  Number of listed clusters whose FailoverReady condition was True when the
+                  inventory was last read.
+                format: int64
+                type: integer
+              ready:
+                description: >-
+                  Number of listed clusters whose Ready condition was True when the inventory was
+                  last read.
+                format: int64
+                type: integer
+              unprotected:
+                description: The first 20 of the other clusters, each with the reason of that condition.
                 items:
                   type: string
                 type: array
@@ -7647,9 +7720,13 @@ spec:
         (variables.proxy.?accountSecretNames.orValue(null) == null ? [] : variables.proxy.?accountSecretNames.value()).map(s, dyn(s)) +
         (variables.instances.?initSql.orValue(null) == null ? [] : variables.instances.?initSql.value()).map(s, s.?secretName.orValue('')) +
         (variables.new.?routing.?consul.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?otherDomains != variables.old.?otherDomains || variables.new.?queries.?domain != variables.old.?queries.?domain ||
+          variables.new.?routing.?deleteWhenPruned != variables.old.?routing.?deleteWhenPruned ||
           variables.new.?routing.?consul != variables.old.?routing.?consul)
           ? [variables.new.routing.consul.?secretName.orValue(variables.unnamed)] : []) +
         (variables.new.?routing.?dns.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?otherDomains != variables.old.?otherDomains || variables.new.?queries.?domain != variables.old.?queries.?domain ||
+          variables.new.?routing.?deleteWhenPruned != variables.old.?routing.?deleteWhenPruned ||
           variables.new.?routing.?dns != variables.old.?routing.?dns)
           ? [variables.new.routing.dns.?tsigSecretName.orValue(variables.unnamed)] : []) +
         (variables.new.?routing.?proxies.orValue(null) == null ? [] : variables.new.?routing.?proxies.value())

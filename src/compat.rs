@@ -123,12 +123,12 @@ pub mod app {
 
 /// Former modules of [`crate::k8s`].
 pub(crate) mod k8s_paths {
+    pub use super::controllers::hooks;
     pub use crate::{
         controllers::{
             cluster as controller,
             failover::{operations, records, retention as past, switchovers},
             fleet::resource as fleets,
-            hooks::job as hooks,
             quarantine::export_job as exports,
             routing::services as routing,
         },

@@ -3,6 +3,7 @@
 
 pub(crate) mod backups;
 pub mod cluster;
+pub(crate) mod control;
 mod control_loop;
 pub mod failover;
 pub mod fleet;
@@ -17,3 +18,4 @@ pub(crate) mod shared;
 pub(crate) mod tasks;
 mod unreadable;
 pub(crate) mod users;
+pub(crate) mod waiting;

@@ -2,10 +2,10 @@
 
 pub mod fill;
 
-use std::{collections::BTreeMap, fmt::Write, time::Duration};
+use std::{collections::BTreeMap, env, fmt::Write, time::Duration};
 
 use reqwest::{
-    Certificate, Client, Method, Response, StatusCode,
+    Certificate, Client, Method, RequestBuilder, Response, StatusCode,
     header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue},
     redirect::Policy,
 };
@@ -43,19 +43,28 @@ pub struct Request {
 /// # Errors
 /// The reason why the request failed, or the status and the start of the body of a non-2xx response.
 pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Result<u16, String> {
-    let mut response = dispatch(request, variables).await?;
+    let response = dispatch(request, variables).await?;
     let status = response.status();
     if status.is_success() {
         return Ok(status.as_u16());
     }
+    Err(describe(status, &first_page(response).await))
+}
+
+/// Reads the start of a response's body.
+pub(crate) async fn first_page(mut response: Response) -> Vec<u8> {
     let mut page = Vec::new();
     while page.len() < ERROR_PAGE_MAX
         && let Ok(Some(part)) = response.chunk().await
     {
         page.extend_from_slice(&part);
     }
-    let text: String = String::from_utf8_lossy(&page).trim().chars().take(EXCERPT_LEN_MAX).collect();
-    Err(format!("the server responded with HTTP {status}: {text}"))
+    page
+}
+
+pub(crate) fn describe(status: StatusCode, page: &[u8]) -> String {
+    let text: String = String::from_utf8_lossy(page).trim().chars().take(EXCERPT_LEN_MAX).collect();
+    format!("the server responded with HTTP {status}: {text}")
 }
 
 /// Sends a request and returns the body of a successful response.
@@ -103,9 +112,18 @@ pub(crate) async fn read(mut response: Response, max_bytes: usize) -> Result<Vec
 }
 
 async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Result<Response, String> {
+    build(request, variables, &BTreeMap::new())?.send().await.map_err(|error| error_message(&error))
+}
+
+/// Fills in a request. `secrets` are further variables, which the default body omits.
+pub(crate) fn build(
+    request: &Request,
+    variables: &BTreeMap<String, String>,
+    secrets: &BTreeMap<String, String>,
+) -> Result<RequestBuilder, String> {
     // Use the same TLS provider as for Kubernetes and MySQL. An error means that it is already installed.
     drop(ring::default_provider().install_default());
-    let value = |name: &str| variables.get(name).cloned();
+    let value = |name: &str| variables.get(name).or(secrets.get(name)).cloned();
     let headers = headers(request, value)?;
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default().to_lowercase();
     let inside = match () {
@@ -120,7 +138,11 @@ async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Re
         None => serde_json::json!(variables).to_string(),
     };
     let method = Method::from_bytes(request.method.as_bytes()).map_err(|error| error.to_string())?;
-    let url = fill(&request.url, Escaping::Url, value)?;
+    // A secret at the start is itself a URL, and is not escaped.
+    let start =
+        secrets.iter().find_map(|(name, url)| Some((url.as_str(), request.url.strip_prefix(&format!("$({name})"))?)));
+    let (start, rest) = start.unwrap_or(("", &request.url));
+    let url = format!("{start}{}", fill(rest, Escaping::Url, value)?);
     // Do not follow redirects, so that the server cannot have the secret headers sent to another host.
     let mut client = Client::builder().timeout(request.timeout).redirect(Policy::none());
     if let Some(pem) = &request.ca {
@@ -129,9 +151,14 @@ async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Re
             return Err("the key ca.crt in the Secret contains no PEM certificate".to_owned());
         }
         client = client.tls_certs_only(found);
+    } else if url.starts_with("http://")
+        && ["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"].iter().all(|it| env::var_os(it).is_none())
+    {
+        // Loading the system's trust store takes longer than most requests.
+        client = client.tls_certs_only([]);
     }
     let client = client.build().map_err(|error| error_message(&error))?;
-    client.request(method, url).headers(headers).body(body).send().await.map_err(|error| error_message(&error))
+    Ok(client.request(method, url).headers(headers).body(body))
 }
 
 fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> Result<HeaderMap, String> {

@@ -4,6 +4,7 @@
 pub(crate) mod archive;
 pub mod failover;
 pub(crate) mod proxy;
+pub(crate) mod waiting;
 
 #[doc(inline)]
 pub use baton_backup::export;

@@ -247,6 +247,8 @@ async fn run_replica(
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
     let mut publishing = spawn(join(publishing, sending).map(|((), ())| ()));
     let shared = Shared {
+        pools: Default::default(),
+        hook_checks: Default::default(),
         low_priority_client: priority::low_priority_client(&client),
         status_writes: WritePermits::default(),
         client,

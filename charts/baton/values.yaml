@@ -57,6 +57,14 @@ jobs:
   serviceAccount:
     create: true
     name: baton-job
+  # Number of Jobs that wait for failovers in each namespace with clusters, and as many for hooks, so that no pod starts
+  # during an outage. 2 survives the loss of a node. With 0, each Job starts when it is needed.
+  waiting: 0
+  # Placement of Job pods. Without tolerations of their own, they get the operator's.
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
   # Secrets that Jobs may read. List those that your clusters reference. Empty allows `get` on any Secret.
   secretNames: []
   resources:

@@ -15,9 +15,10 @@ use crate::{
     jobs::{
         archive,
         failover::{self, JobError, JobOutcome, Settings},
+        waiting,
     },
     k8s::jobs::{
-        options::{Metadata, PodOptions, PodSecurityContext, ResourceRequirements, parse},
+        options::{Metadata, Placement, PodOptions, PodSecurityContext, ResourceRequirements, parse},
         pod::Setup,
     },
     operator::JobSettings,
@@ -43,6 +44,23 @@ pub(super) enum Job {
     Export(Box<Export>),
     /// Copy a cluster's binary log to its backup repository. The operator sends the servers and the repository.
     Archive(Archive),
+    /// Wait for failovers or hooks from the operator, so that no pod has to start during an outage.
+    Wait(Wait),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Wait {
+    /// Execute the failovers of this namespace. Default: run hooks.
+    #[arg(long, value_name = "NAMESPACE")]
+    failovers_in: Option<String>,
+    /// Duration of the executor lease of each failover: Fast 3s, Standard 6s, Relaxed 15s.
+    #[arg(long, default_value = "Fast", ignore_case = true)]
+    lease_tier: LeaseTier,
+    /// Name of this pod, used in its executor identity.
+    #[arg(long, env = "POD_NAME", default_value = "baton-job")]
+    pod_name: String,
+    #[command(flatten)]
+    control: Control,
 }
 
 #[derive(Debug, clap::Args)]
@@ -120,6 +138,13 @@ pub(super) struct Pods {
     /// Default: user and group 65532, or {} if OpenShift assigned the operator's uid.
     #[arg(long, env = "BATON_JOB_POD_SECURITY_CONTEXT", value_parser = parse::<PodSecurityContext>)]
     job_pod_security_context: Option<PodSecurityContext>,
+    /// nodeSelector, tolerations, affinity and priorityClassName of Job pods, as JSON: {"nodeSelector":{"pool":"ops"}}.
+    #[arg(long, env = "BATON_JOB_PLACEMENT", value_parser = parse::<Placement>)]
+    job_placement: Option<Placement>,
+    /// Number of Jobs that wait for failovers in each namespace with clusters, and as many for hooks. With 0, each Job
+    /// starts when it is needed.
+    #[arg(long, env = "BATON_JOB_WAITING", default_value = "0", value_parser = clap::value_parser!(u8).range(..=5))]
+    job_waiting: u8,
 }
 
 impl Pods {
@@ -131,6 +156,8 @@ impl Pods {
             security_context: self.job_pod_security_context,
             resources: self.job_resources,
             hook_resources: self.job_hook_resources,
+            placement: self.job_placement.unwrap_or_default(),
+            waiting: self.job_waiting,
         };
         let setup = Setup {
             image: non_empty(self.job_image)?,
@@ -156,10 +183,17 @@ pub(super) fn run(job: Job) -> ExitCode {
     match job {
         Job::Failover(failover) => run_failover(failover),
         Job::Export(export) => export::run(*export),
+        Job::Wait(args) => wait(args).map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS),
         Job::Archive(args) => {
             run_archiver(args).map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS)
         }
     }
+}
+
+fn wait(Wait { failovers_in, lease_tier, pod_name, control }: Wait) -> io::Result<()> {
+    control.start_logging()?;
+    let settings = |namespace| Settings { namespace, record: String::new(), timing: lease_tier.timing(), pod_name };
+    block_on(waiting::run(control.control_address, control.manager_tls, failovers_in.map(settings)))?
 }
 
 fn run_archiver(Archive { spool_dir, repository_file, control }: Archive) -> io::Result<()> {

@@ -24,6 +24,9 @@ use crate::{
     k8s::{recovery_switch::RecoverySwitchReceiver, secrets::SecretError},
 };
 
+/// The type of a hook in the released field `Desired::hooks`.
+pub(crate) type ReleasedHook = crate::api::mysql_cluster::Hook;
+
 /// The latest watched version of every `MysqlCluster`.
 pub type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
 
@@ -182,6 +185,68 @@ pub mod validate {
     #[must_use]
     pub fn routes(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> BTreeSet<String> {
         validation::routes(cluster, &convert(spec))
+    }
+}
+
+/// Builds the Jobs that run a cluster's hooks.
+pub mod hooks {
+    pub use baton_client::records::translate::{event_of, read_event};
+    use k8s_openapi::api::core::v1::PodTemplateSpec;
+
+    #[doc(hidden)]
+    pub use self::{
+        HookInvocation as Occasion, job_may_have_expired as outlived, unsafe_shell_reference as unsafe_line,
+    };
+    use super::{BTreeMap, Client, ClusterKey, convert, model::routes::HookSettings};
+    pub use crate::controllers::hooks::job::{HookInvocation, job_may_have_expired};
+    use crate::{
+        api::mysql_cluster::Hook,
+        controllers::hooks::{job, spec},
+        core::failover::hook::HookSpec,
+        k8s::{deadline::CallError, jobs::Task},
+    };
+
+    /// Converts `spec.hooks` to the core's hook settings.
+    #[must_use]
+    pub fn wanted(hooks: &[Hook]) -> Vec<HookSpec> {
+        spec::wanted(&HookSettings { list: hooks.iter().map(convert).collect(), variables: BTreeMap::new() })
+    }
+
+    /// Returns an error message if a SQL or HTTP hook refers to an unknown variable.
+    #[must_use]
+    pub fn problem(hook: &Hook) -> Option<String> {
+        spec::unknown_variable(&convert(hook), &BTreeMap::new())
+    }
+
+    /// Returns the reason why a hook must never be run if its `sh -c` script uses `$(NAME)` where `"$NAME"` is meant.
+    #[must_use]
+    pub fn unsafe_shell_reference(hook: &Hook) -> Option<String> {
+        spec::unsafe_shell_reference(&convert(hook))
+    }
+
+    /// Reads the PodTemplate that the hook's `podTemplateName` names, if any.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn template(
+        client: &Client,
+        key: &ClusterKey,
+        hook: &Hook,
+    ) -> Result<Option<PodTemplateSpec>, CallError> {
+        job::template(client, key, &convert(hook)).await
+    }
+
+    impl HookInvocation<'_> {
+        /// Builds the Job that runs `hook`. `template` is the pod that `podTemplateName` names.
+        #[must_use]
+        pub fn task(
+            &self,
+            hook: &Hook,
+            event_vars: &[(&'static str, String)],
+            template: Option<PodTemplateSpec>,
+        ) -> Task<'_> {
+            self.build(&convert(hook), event_vars, template)
+        }
     }
 }
 

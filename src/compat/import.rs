@@ -23,6 +23,12 @@ pub mod clusters {
     #[doc(hidden)]
     pub use self::detect_only_spec as watched;
 
+    /// Returns the entry of `spec.servers` for an address.
+    #[must_use]
+    pub fn server(addr: &crate::core::model::id::ServerAddr) -> crate::api::mysql_cluster::Server {
+        baton_convert::clusters::server(addr).into()
+    }
+
     /// Returns a default spec in which all failover modes are `DetectOnly`.
     #[must_use]
     pub fn detect_only_spec(secret_name: String) -> crate::api::MysqlClusterSpec {

@@ -8,6 +8,7 @@ mod reconcile;
 pub mod resource;
 pub mod response;
 mod source;
+mod template;
 
 use std::{
     collections::BTreeMap,

@@ -1,10 +1,17 @@
-//! Runs the hooks of one cluster. Each recovery with hooks has its own task, which creates a hook's Job as soon as its
+//! Runs the hooks of one cluster. Each recovery with hooks has its own task, which starts a hook as soon as its
 //! event occurs. A failover waits only for hooks that can veto it.
 
-pub mod job;
+mod check;
+mod dispatch;
+mod findings;
+pub(crate) mod job;
+mod order;
+mod outage;
 mod poll;
 mod runner;
+pub(crate) mod spec;
 mod unrecorded;
+mod variables;
 
 use std::{
     collections::BTreeMap,
@@ -17,8 +24,12 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use self::runner::HookRunner;
-use super::tasks::{Task, spawn};
+use self::{
+    order::Order,
+    poll::{Purpose, RunState, ended},
+    runner::HookRunner,
+};
+use super::tasks::{Published, Task, spawn};
 use crate::{
     controllers::{
         failover::{
@@ -26,7 +37,7 @@ use crate::{
             switchovers::Switchovers,
         },
         model::{desired::Desired, resources::Objects},
-        shared::Shared,
+        shared::{HookCheck, Shared},
     },
     core::{
         failover::{
@@ -44,7 +55,8 @@ use crate::{
 const REPORT_MARGIN: Duration = Duration::from_millis(500);
 
 /// Failure reason of a blocking hook that timed out.
-const TIMED_OUT: &str = "the hook did not finish within its timeout";
+pub(crate) const TIMED_OUT: &str = "the hook did not finish within its timeout";
+const NO_JOBS: &str = "Jobs are disabled; set jobs.enabled in the Helm chart, or start the operator with --job-image";
 
 /// Inputs and clients for running the hooks of one cluster.
 pub(crate) struct HookContext {
@@ -54,11 +66,27 @@ pub(crate) struct HookContext {
     pub(crate) switchovers: Switchovers,
     pub(crate) desired: watch::Receiver<Arc<Desired>>,
     pub(crate) view: watch::Receiver<Option<ClusterView>>,
+    /// The check of each valid hook, by name.
+    pub(crate) checks: Mutex<BTreeMap<String, Arc<Published<HookCheck>>>>,
 }
+
+impl HookContext {
+    /// Returns the latest check of a hook, or `None` until its first has ended.
+    fn check(&self, hook: &str) -> Option<HookCheck> {
+        lock(&self.checks).get(hook).map_or_else(|| Some(HookCheck::default()), |check| check.latest.borrow().clone())
+    }
+}
+
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+type Tasks = Mutex<BTreeMap<String, HookTask>>;
 
 /// Task that runs the hooks of one recovery, or of one event that has no MysqlFailover record.
 struct HookTask {
     updates: watch::Sender<Recovery>,
+    runs: Vec<Run>,
     /// Current outcome of each hook run.
     outcomes: watch::Receiver<Vec<Outcome>>,
     /// Whether the recovery's MysqlFailover has appeared in the watch cache.
@@ -66,11 +94,31 @@ struct HookTask {
     task: Task,
 }
 
+impl HookTask {
+    /// Checks whether the record has a result that another leader has stored, or a further run of a hook.
+    fn is_behind(&self, recorded: &[HookRunState]) -> bool {
+        let outcomes = self.outcomes.borrow();
+        recorded.iter().enumerate().any(|(index, stored)| {
+            let mut own = self.runs.iter().zip(&*outcomes).filter(|(run, _)| **run == stored.run);
+            let own = own.nth(repetition(recorded, index));
+            own.map_or_else(
+                || self.task.is_finished(),
+                |(_, own)| ended(own).is_none() && ended(&stored.outcome).is_some(),
+            )
+        })
+    }
+}
+
+/// Returns how often the hook of `runs[index]` has run before for the same event.
+fn repetition(runs: &[HookRunState], index: usize) -> usize {
+    runs.iter().take(index).filter(|earlier| runs.get(index).is_some_and(|own| own.run == earlier.run)).count()
+}
+
 /// Hook runner of one cluster.
 #[derive(Clone)]
 pub(crate) struct Hooks {
     context: Arc<HookContext>,
-    tasks: Arc<Mutex<BTreeMap<String, HookTask>>>,
+    tasks: Arc<Tasks>,
 }
 
 impl Hooks {
@@ -79,7 +127,11 @@ impl Hooks {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, HookTask>> {
-        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.tasks)
+    }
+
+    pub(crate) fn desired(&self) -> Arc<Desired> {
+        Arc::clone(&self.context.desired.borrow())
     }
 
     /// Notifies the hook task that this process has just persisted `recovery`.
@@ -92,14 +144,16 @@ impl Hooks {
     /// Runs the hooks of the MysqlFailover records in the watch cache. Another process may have written them, or left
     /// hook runs unfinished.
     pub(crate) fn observe(&self, objects: &Objects) {
-        let refused = self.refused(objects);
-        let open = records::hooks::open(&objects.records, &self.context.key.name);
+        let mut open = records::hooks::open(&objects.records, &self.context.key.name);
+        // A task waits only for the older ones that exist when it starts.
+        open.sort_by_key(|(recovery, _)| recovery.epoch);
         // Skip recoveries that this process is executing. Its own state is newer than the watch cache.
         let is_ours =
             |recovery: &Recovery| recovery.executor == self.context.shared.identity && !recovery.phase.finished();
         for (recovery, runs) in open.iter().filter(|(recovery, _)| !is_ours(recovery)) {
             self.follow(&recovery.record, recovery, Some(runs));
         }
+        let refused = &self.refused(objects) | &self.tested(objects);
         let mut tasks = self.lock();
         tasks.retain(|record, hook_task| {
             let open = open.iter().any(|(recovery, _)| recovery.record == *record);
@@ -117,8 +171,21 @@ impl Hooks {
         recovery: &Recovery,
         recorded: Option<&[HookRunState]>,
     ) -> watch::Receiver<Vec<Outcome>> {
+        self.follow_as(name, recovery, recorded, |_| Purpose::Real)
+    }
+
+    fn follow_as(
+        &self,
+        name: &str,
+        recovery: &Recovery,
+        recorded: Option<&[HookRunState]>,
+        purpose: impl Fn(&Run) -> Purpose,
+    ) -> watch::Receiver<Vec<Outcome>> {
         let mut tasks = self.lock();
-        let same = |hook_task: &&mut HookTask| hook_task.updates.borrow().epoch == recovery.epoch;
+        let same = |hook_task: &&mut HookTask| {
+            hook_task.updates.borrow().epoch == recovery.epoch
+                && !recorded.is_some_and(|runs| hook_task.is_behind(runs))
+        };
         if let Some(hook_task) = tasks.get_mut(name).filter(same) {
             hook_task.updates.send_if_modified(|old| {
                 // The watch cache can lag, so it must not overwrite a recovery that is known to have finished.
@@ -134,9 +201,15 @@ impl Hooks {
         let fresh = || recovery.hooks.iter().cloned().map(HookRunState::fresh).collect();
         let runs = recorded.map_or_else(fresh, <[_]>::to_vec);
         let (sender, outcomes) = watch::channel(runs.iter().map(|ran| ran.outcome.clone()).collect());
-        let task = HookRunner::new(Arc::clone(&self.context), receiver, sender, runs).run();
-        let task = spawn(task);
-        let hook_task = HookTask { updates, outcomes: outcomes.clone(), listed: recorded.is_some(), task };
+        // A recovery that was read from its record has a start time.
+        let is_new = recorded.is_none() && !recovery.record.is_empty() && recovery.began_ms.is_none();
+        let state = |(index, ran): (usize, &HookRunState)| {
+            RunState::new(ran.clone(), purpose(&ran.run), repetition(&runs, index), is_new)
+        };
+        let (states, order) = (runs.iter().enumerate().map(state).collect(), Order(Arc::downgrade(&self.tasks)));
+        let task = spawn(HookRunner::new(Arc::clone(&self.context), order, receiver, sender, states).run());
+        let runs = runs.into_iter().map(|ran| ran.run).collect();
+        let hook_task = HookTask { updates, runs, outcomes: outcomes.clone(), listed: recorded.is_some(), task };
         tasks.insert(name.to_owned(), hook_task);
         outcomes
     }
@@ -154,7 +227,7 @@ impl Hooks {
             return Ok(());
         }
         let mut outcomes = self.follow(name, recovery, None);
-        let desired = Arc::clone(&self.context.desired.borrow());
+        let desired = self.desired();
         let blocking = blocking_runs(&desired, &recovery.hooks, on);
         let until = Instant::now() + blocking_timeout(&desired, &recovery.hooks, on);
         loop {
@@ -184,7 +257,7 @@ fn blocking_runs(desired: &Desired, runs: &[Run], on: Event) -> Vec<usize> {
 
 /// Returns the total timeout of the blocking hooks for the event `on`. It includes the startup time of their pods.
 fn blocking_timeout(desired: &Desired, runs: &[Run], on: Event) -> Duration {
-    let of = |index: usize| desired.hooks.iter().find(|hook| Some(&hook.name) == runs.get(index).map(|run| &run.hook));
+    let of = |index: usize| desired.hook(&runs.get(index)?.hook);
     let timeouts = blocking_runs(desired, runs, on).into_iter().filter_map(of).map(|hook| hook.timeout.as_ms());
     Duration::from_millis(timeouts.sum())
 }

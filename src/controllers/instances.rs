@@ -18,7 +18,6 @@ pub(super) mod containers;
 pub(super) mod engine_view;
 mod healing;
 mod init_sql;
-pub(crate) mod manager;
 pub(crate) mod members;
 mod nodes;
 mod objects;

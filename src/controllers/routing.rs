@@ -3,6 +3,7 @@
 
 pub mod clients;
 pub mod external;
+pub(crate) mod retire;
 pub mod services;
 
 use std::{
@@ -41,9 +42,12 @@ use crate::{
             status::{ClusterView, Writer},
         },
     },
-    k8s::secrets::{Loaded, SecretError},
+    k8s::{
+        deadline::call,
+        secrets::{Loaded, SecretError},
+    },
     telemetry::event::{Event, route::RouteChanged},
-    v1alpha1::mysql_cluster::routing::ServiceOptions,
+    v1alpha1::{MysqlCluster, mysql_cluster::routing::ServiceOptions},
 };
 
 pub use super::shared::allowed_routes as allowed;
@@ -106,10 +110,11 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    pub(crate) fn start(context: RouteContext) -> Self {
+    /// `newest` receives the epoch of a route that an earlier `MysqlCluster` of the same servers has left.
+    pub(crate) fn start(context: RouteContext, newest: watch::Sender<Epoch>) -> Self {
         let (sender, problems) = watch::channel(Problems::new());
         let cleanup = spawn(delete_leftovers(context.clone()));
-        Self { problems, _tasks: [cleanup, spawn(run(context, Arc::new(sender)))] }
+        Self { problems, _tasks: [cleanup, spawn(run(context, Arc::new(sender), newest))] }
     }
 
     /// Returns the error of the first route that cannot be updated, in order of route name.
@@ -146,7 +151,7 @@ async fn delete_leftovers(mut context: RouteContext) {
 }
 
 /// Keeps one task running for each route in the spec, and passes it the current target servers.
-async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>) {
+async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>, newest: watch::Sender<Epoch>) {
     let mut controllers: BTreeMap<String, (watch::Sender<Route>, Task)> = BTreeMap::new();
     loop {
         let desired = Arc::clone(&context.desired.borrow_and_update());
@@ -170,7 +175,7 @@ async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>) 
                 continue;
             }
             let (sender, route) = watch::channel(route);
-            let controller = RouteController::new(context.clone(), name.clone(), Arc::clone(&problems));
+            let controller = RouteController::new(context.clone(), name.clone(), Arc::clone(&problems), newest.clone());
             controllers.insert(name, (sender, spawn(controller.run(route))));
         }
         tokio::select! {
@@ -200,7 +205,7 @@ fn keys_name(spec: &ConsulRoute) -> String {
 /// Returns the names of the routes in the spec.
 fn names(desired: &Desired) -> BTreeSet<String> {
     let specs = &desired.routes;
-    let dns = specs.dns.as_ref().map(|spec| spec.name.clone());
+    let dns = specs.dns_names().map(|spec| spec.name.clone());
     let service = specs.readers.as_ref().map(service_name);
     let proxies = specs.proxies.iter().map(|spec| &spec.name).chain(specs.hostgroups.iter().map(|spec| &spec.name));
     let keys = specs.keys.iter().map(keys_name);
@@ -219,7 +224,7 @@ fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
         let proxy = |spec: &HaProxyRoute| (proxy_name(&spec.name), Route::Proxy { spec: spec.clone(), to: to.clone() });
         let keys =
             |spec: &ConsulRoute| (keys_name(spec), Route::Keys { spec: spec.clone(), to: to.clone(), epoch: *epoch });
-        routes.extend(specs.dns.iter().map(dns).chain(specs.proxies.iter().map(proxy)));
+        routes.extend(specs.dns_names().map(dns).chain(specs.proxies.iter().map(proxy)));
         routes.extend(specs.keys.iter().map(keys));
     }
     routes.extend(specs.hostgroups.iter().filter_map(|spec| {
@@ -249,16 +254,22 @@ struct RouteController {
     context: RouteContext,
     name: String,
     problems: Arc<watch::Sender<Problems>>,
+    newest: watch::Sender<Epoch>,
     readers: Readers,
     secret: RouteSecret,
 }
 
 impl RouteController {
-    fn new(context: RouteContext, name: String, problems: Arc<watch::Sender<Problems>>) -> Self {
+    fn new(
+        context: RouteContext,
+        name: String,
+        problems: Arc<watch::Sender<Problems>>,
+        newest: watch::Sender<Epoch>,
+    ) -> Self {
         let uid = context.desired.borrow().uid.clone();
         let readers = Readers::new(&context.shared.client, context.key.clone(), &uid);
         let secret = RouteSecret::new(&context.shared.client, &context.key.namespace);
-        Self { context, name, problems, readers, secret }
+        Self { context, name, problems, newest, readers, secret }
     }
 
     async fn run(mut self, mut route: watch::Receiver<Route>) {
@@ -306,17 +317,15 @@ impl RouteController {
     async fn update(&mut self, route: &Route, access: &RouteAccess, cluster: &ClusterKey) -> Result<bool, Problem> {
         match route {
             Route::Dns { spec, to, epoch } => {
-                let key = match &spec.secret {
-                    Some(name) => Some(self.secret(name, zone_key).await?),
-                    None => None,
-                };
-                let DnsRoute { server, zone, name, ttl_s, .. } = spec.clone();
-                let place = dns::DnsRoute { server, zone, name, ttl_s, key };
+                let place = self.secret.dns(spec).await.map_err(|error| problem(error.category(), &error))?;
                 let failed = |error: dns::DnsError| problem("DnsNotUpdated", &error);
-                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed);
-                let current = current.map_ok(|hosts| hosts.into_iter().map(|host| (host, None)).collect());
-                access.check_free(cluster, &Slot::dns(spec), current).await?;
-                place.point_to(to.host(), epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
+                let current = || place.current(self.within(CALL_TIMEOUT)).map_err(failed).map_ok(hosts);
+                access.check_free(cluster, &Slot::dns(spec), current()).await?;
+                let result = place.point_to(to.host(), epoch.0, self.within(CALL_TIMEOUT)).await;
+                if let Err(dns::DnsError::Superseded(_, later)) = &result {
+                    self.adopt_epoch(*later, &current().await?).await;
+                }
+                result.map_err(failed)
             }
             Route::Proxy { spec, to } => {
                 let place = haproxy::BackendServer { address: spec.address.clone(), server: spec.server.clone() };
@@ -342,17 +351,15 @@ impl RouteController {
                 place.point_to(groups, self.within(CALL_TIMEOUT)).await.map_err(failed)
             }
             Route::Keys { spec, to, epoch } => {
-                let parts = |loaded: &Loaded| Ok((loaded.text_opt("token")?, loaded.bytes("ca.crt").ok()));
-                let (token, ca) = match &spec.secret {
-                    Some(name) => self.secret(name, parts).await?,
-                    None => (None, None),
-                };
-                let ConsulRoute { url, key, datacenter, .. } = spec.clone();
-                let place = consul::ConsulKeys { url, datacenter, key, token, ca };
+                let place = self.secret.consul(spec).await.map_err(|error| problem(error.category(), &error))?;
                 let failed = |error: consul::ConsulError| problem("KeysNotUpdated", &error);
-                let current = place.current(self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
-                access.check_free(cluster, &Slot::consul(spec), current).await?;
-                place.point_to(to, epoch.0, self.within(CALL_TIMEOUT)).await.map_err(failed)
+                let current = || place.current(self.within(CALL_TIMEOUT)).map_err(failed).map_ok(destinations);
+                access.check_free(cluster, &Slot::consul(spec), current()).await?;
+                let result = place.point_to(to, epoch.0, self.within(CALL_TIMEOUT)).await;
+                if let Err(consul::ConsulError::Superseded(_, later)) = &result {
+                    self.adopt_epoch(*later, &current().await?).await;
+                }
+                result.map_err(failed)
             }
             Route::Options { service, options } => {
                 let api = Api::namespaced(self.context.shared.low_priority_client.clone(), &cluster.namespace);
@@ -370,6 +377,20 @@ impl RouteController {
                     Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
                 }
             }
+        }
+    }
+
+    /// Continues from the epoch in a route, which without the table `baton.epoch` is all that remains of a deleted
+    /// `MysqlCluster`. The route must point to this cluster, and the epoch must not be one that this object has reached,
+    /// because then it is this process that is behind.
+    async fn adopt_epoch(&self, epoch: u64, current: &[Destination]) {
+        let RouteContext { shared, key, .. } = &self.context;
+        let clusters = Api::<MysqlCluster>::namespaced(shared.client.clone(), &key.namespace);
+        let Ok(cluster) = call("read the MysqlCluster", clusters.get(&key.name)).await else { return };
+        let stored = cluster.status.as_ref().and_then(|status| status.epoch).unwrap_or_default();
+        if u32::try_from(epoch).is_ok_and(|epoch| i64::from(epoch) > stored) && points_to(current, &cluster) {
+            tracing::info!(cluster = %key, route = self.name, epoch, "continuing from the epoch that a route has");
+            self.newest.send_modify(|newest| *newest = Epoch(epoch).max(*newest));
         }
     }
 
@@ -421,17 +442,26 @@ impl RouteController {
     }
 }
 
+/// Checks whether a route points to the primary of `cluster`, or to the one before.
+fn points_to(current: &[Destination], cluster: &MysqlCluster) -> bool {
+    let Some(status) = &cluster.status else { return false };
+    let servers = status.primary.iter().chain(status.last_failover.iter().flat_map(|last| &last.from));
+    servers.filter_map(|server| server.parse::<ServerAddr>().ok()).any(|server| {
+        let is_host = |host: &str| host.trim_end_matches('.').eq_ignore_ascii_case(server.host());
+        current.iter().any(|(host, port)| is_host(host) && port.is_none_or(|port| port == server.port()))
+    })
+}
+
+fn hosts(hosts: Vec<String>) -> Vec<Destination> {
+    hosts.into_iter().map(|host| (host, None)).collect()
+}
+
 fn destinations(servers: impl IntoIterator<Item = ServerAddr>) -> Vec<Destination> {
     servers.into_iter().map(|server| (server.host().to_owned(), Some(server.port()))).collect()
 }
 
 fn joined(servers: &BTreeSet<ServerAddr>) -> String {
     servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-}
-
-fn zone_key(loaded: &Loaded) -> Result<dns::Key, SecretError> {
-    let text = |key| loaded.text(key).map(|text| text.expose_secret().to_owned());
-    Ok(dns::Key { name: text("name")?, algorithm: text("algorithm")?, secret: loaded.text("secret")? })
 }
 
 /// Returns the interval at which a correct route is verified again. An administrator may change the route, and a

@@ -18,7 +18,11 @@ use tokio::{
     time::sleep,
 };
 
-use super::model::{InstanceSettings, Problem};
+use super::{
+    model::{InstanceSettings, Problem},
+    tasks::SharedTasks,
+    waiting::{Pool, PoolState},
+};
 use crate::{
     controllers::shared::{
         ownership::{Owners, Ownership},
@@ -71,6 +75,17 @@ pub struct JobSettings {
     pub tier: String,
 }
 
+/// The result of checking what one hook needs.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct HookCheck {
+    /// The reason why the hook cannot run, with the fix.
+    pub(crate) obstacle: Option<String>,
+    /// The reason why the check is incomplete.
+    pub(crate) doubt: Option<String>,
+    /// The waiting Jobs that run the hook.
+    pub(crate) pool: Option<Pool>,
+}
+
 /// State and clients shared by the supervisors of all clusters.
 #[derive(Clone)]
 pub(crate) struct Shared {
@@ -84,6 +99,8 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) events: Events,
     pub(crate) jobs: Option<JobSettings>,
+    pub(crate) pools: SharedTasks<PoolState>,
+    pub(crate) hook_checks: SharedTasks<HookCheck>,
     /// `None` if the operator may not run proxies.
     pub(crate) proxies: Option<ProxyPodSettings>,
     pub(crate) shutdown: Shutdown,
@@ -172,6 +189,8 @@ impl Shared {
             identity,
             metrics: Arc::new(Metrics::new("0").unwrap()),
             jobs: None,
+            pools: SharedTasks::default(),
+            hook_checks: SharedTasks::default(),
             proxies: None,
             shutdown: Shutdown::default(),
             limiter: RecoveryLimiter::default(),

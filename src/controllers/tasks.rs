@@ -1,6 +1,10 @@
 //! Helpers for background tasks that react to `watch` channels.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+    time::Duration,
+};
 
 use tokio::{sync::watch, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -21,4 +25,33 @@ pub(crate) async fn next_round<T>(input: &mut watch::Receiver<T>, pause: Duratio
 /// Stores `value`, and wakes the receivers only if it differs from the previous one.
 pub(crate) fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
     sender.send_if_modified(|current| std::mem::replace(current, value) != *current);
+}
+
+/// The latest value of a background task, which runs as long as this handle exists.
+#[derive(Debug)]
+pub(crate) struct Published<T> {
+    /// `None` until the task has its first value.
+    pub(crate) latest: watch::Receiver<Option<T>>,
+    _task: Task,
+}
+
+/// Background tasks by key. The clusters of a fleet need the same ones, and share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SharedTasks<T>(Arc<Mutex<BTreeMap<String, Weak<Published<T>>>>>);
+
+impl<T> SharedTasks<T> {
+    /// Returns the task with this key, and starts it if it does not run.
+    pub(crate) fn get<F>(&self, key: String, start: impl FnOnce(watch::Sender<Option<T>>) -> F) -> Arc<Published<T>>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let mut tasks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        tasks.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let (sender, latest) = watch::channel(None);
+            let task = Arc::new(Published { latest, _task: spawn(start(sender)) });
+            tasks.retain(|_, task| task.strong_count() > 0);
+            tasks.insert(key, Arc::downgrade(&task));
+            task
+        })
+    }
 }

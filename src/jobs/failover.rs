@@ -6,14 +6,15 @@ use std::{sync::Arc, time::Duration};
 use backon::{ConstantBuilder, Retryable};
 use kube::Client;
 use tokio::{
-    sync::{mpsc, watch},
+    sync::{Notify, mpsc, watch},
     time::{sleep, timeout},
 };
 
 use crate::{
     controllers::{
         cluster::{
-            once::{ReadError, of_record},
+            failpoint::passing,
+            once::{ReadError, of_cluster, of_record},
             ports::ClusterPorts,
             supervisor::{PROBE_QUEUE, routing, run_probes},
             validation::Desired,
@@ -39,7 +40,7 @@ use crate::{
     engine::{
         clock::SystemClock,
         job_executor::JobExecutor,
-        ports::{Clock, Journal, JournalError, Leadership},
+        ports::{Clock, JournalError, Leadership},
         probe_schedule::ClusterProbeSchedule,
         recovery_limiter::RecoveryLimiter,
         runner::NotLeading,
@@ -118,24 +119,47 @@ impl Leadership for LeaseExpiry {
 /// # Errors
 /// [`JobError`].
 pub async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
+    let client = client().await?;
+    let desired = read(|| Box::pin(of_record(&client, &settings.namespace, &settings.record))).await?;
+    execute(&client, settings, desired, None).await
+}
+
+/// Runs one failover of `cluster` in a waiting Job. `delegated` is notified when the leader has delegated the record.
+pub(super) async fn run_announced(
+    client: &Client,
+    settings: Settings,
+    cluster: &str,
+    delegated: &Notify,
+) -> Result<JobOutcome, JobError> {
+    let desired = read(|| Box::pin(of_cluster(client, &settings.namespace, cluster))).await?;
+    execute(client, settings, desired, Some(delegated)).await
+}
+
+pub(super) async fn client() -> Result<Client, JobError> {
     let mut config = load::infer().await.map_err(|error| JobError::Kubernetes(error.to_string()))?;
     deadline::configure(&mut config);
     deadline::follow_latency();
-    let client = Client::try_from(config).map_err(|error| JobError::Kubernetes(error.to_string()))?;
-    let desired = read(&client, &settings).await?;
+    Client::try_from(config).map_err(|error| JobError::Kubernetes(error.to_string()))
+}
+
+async fn execute(
+    client: &Client,
+    settings: Settings,
+    desired: Desired,
+    delegated: Option<&Notify>,
+) -> Result<JobOutcome, JobError> {
     let identity = lease::identity(&settings.pod_name);
-    let (events, publishing) = Events::new(&client, &identity);
+    let (events, publishing) = Events::new(client, &identity);
     let publishing = tokio::spawn(publishing);
-    let result = Box::pin(work(&client, settings, identity, desired, events)).await;
+    let result = Box::pin(work(client, settings, identity, desired, events, delegated)).await;
     // All Event senders have been dropped, so the publisher exits once its queue is empty.
     drop(timeout(EVENT_FLUSH_TIMEOUT, publishing).await);
     result
 }
 
 /// Reads the MysqlCluster of this Job's failover, and its Secrets. Retries while the API server is unavailable.
-async fn read(client: &Client, settings: &Settings) -> Result<Desired, JobError> {
+async fn read<F: Future<Output = Result<Desired, ReadError>>>(attempt: impl FnMut() -> F) -> Result<Desired, JobError> {
     let backoff = ConstantBuilder::new().with_delay(FAST_POLL).with_max_times(ATTEMPTS - 1);
-    let attempt = || Box::pin(of_record(client, &settings.namespace, &settings.record));
     let transient = |error: &ReadError| matches!(error, ReadError::Call(error) if !error.is_refusal());
     Ok(attempt
         .retry(backoff)
@@ -150,12 +174,13 @@ async fn work(
     identity: String,
     desired: Desired,
     events: Events,
+    delegated: Option<&Notify>,
 ) -> Result<JobOutcome, JobError> {
     let Settings { record, timing, .. } = settings;
     let (key, clock) = (desired.key.clone(), SystemClock::start());
     let (until_sender, until) = watch::channel(None);
-    let journal = || Records::new(client, key.clone()).of_job(timing.lease_s());
-    let executor_lease = LeaseClient { journal: journal(), record, identity, timing, clock: clock.clone() };
+    let executor_lease =
+        LeaseClient { client: client.clone(), key: key.clone(), record, identity, timing, clock: clock.clone() };
     let (_options, options) = watch::channel(Arc::new(session_options(&desired.connect)));
     let (_routing, routed) = watch::channel(routing(client, &desired));
     let timer = clock.clone();
@@ -165,7 +190,7 @@ async fn work(
     pods.update(&desired.policy.servers, |_| false);
     let ports = Arc::new(ClusterPorts {
         servers: Arc::clone(&servers),
-        records: journal().with_pods(pods),
+        records: executor_lease.journal(timing).with_pods(pods),
         switchovers: Switchovers::new(client, &key.namespace),
         operations: None,
         routing: routed,
@@ -187,7 +212,7 @@ async fn work(
     let policy = desired.policy.clone();
     let mut executor = JobExecutor::new(Arc::clone(&ports), policy, &executor_lease.identity, probes, watching_sender);
     executor.restore_workload(desired.workload.as_ref());
-    let found = executor.observe(Box::pin(executor_lease.acquire(&ports, &until_sender))).await?;
+    let found = executor.observe(Box::pin(executor_lease.acquire(&ports, &until_sender, delegated))).await?;
     let (recovery, right) = match found {
         Ok(claimed) => claimed,
         Err(reason) => return Ok(JobOutcome::Idle(reason)),
@@ -208,7 +233,8 @@ fn pause(waited_ms: u64) -> Duration {
 
 /// Acquires and renews the executor lease on the MysqlFailover.
 struct LeaseClient {
-    journal: Records,
+    client: Client,
+    key: ClusterKey,
     record: String,
     identity: String,
     timing: Timing,
@@ -216,28 +242,55 @@ struct LeaseClient {
 }
 
 impl LeaseClient {
+    /// Returns the timing for the next write. Like the leader's Lease, it grows while the API server is slow.
+    fn timing(&self) -> Timing {
+        self.timing.extended(deadline::allowance_ms())
+    }
+
+    fn journal(&self, timing: Timing) -> Records {
+        Records::new(&self.client, self.key.clone()).of_job(timing.lease_s())
+    }
+
+    /// Returns the state of the record. A waiting Job reads it only if the leader's announcement does not come.
+    async fn state(&self, delegated: Option<&Notify>) -> Result<DelegationState, JournalError> {
+        if let Some(delegated) = delegated
+            && timeout(deadline::extended(SLOW_POLL), delegated.notified()).await.is_ok()
+        {
+            return Ok(DelegationState::Left);
+        }
+        self.journal(self.timing).read_delegation_state(&self.record, &self.identity).await
+    }
+
     /// Waits until the operator delegates the failover to this Job, and acquires the executor lease. The inner `Err` is
     /// the reason why the Job has nothing to do.
     async fn acquire(
         &self,
         ports: &ClusterPorts,
         until: &watch::Sender<Option<Mono>>,
+        mut delegated: Option<&Notify>,
     ) -> Result<Result<(Recovery, ExecutorLease), String>, JobError> {
         let (mut failures, began) = (0, self.clock.now());
         loop {
-            let failed = match self.journal.read_delegation_state(&self.record, &self.identity).await {
+            let failed = match self.state(delegated).await {
                 Ok(DelegationState::Over(reason)) => return Ok(Err(reason)),
                 Ok(DelegationState::Waiting) => None,
                 Ok(DelegationState::Left) => {
-                    let started = self.clock.now();
-                    match ports.claim(&self.record, &self.identity, None).await {
+                    delegated = None;
+                    let (started, timing) = (self.clock.now(), self.timing());
+                    let journal = self.journal(timing);
+                    match passing("TakeOver", Box::pin(journal.claim(&self.record, &self.identity, None))).await {
                         Ok(recovery) if recovery.phase.finished() => {
                             return Ok(Err("the failover has already finished".to_owned()));
                         }
                         Ok(recovery) => {
-                            let lease = ExecutorLease::claimed(self.timing, started, self.clock.now());
-                            until.send_replace(lease.until());
-                            return Ok(Ok((recovery, lease)));
+                            let lease = ExecutorLease::claimed(timing, started, self.clock.now());
+                            if lease.until().is_some() {
+                                ports.records.continue_from(journal).await;
+                                until.send_replace(lease.until());
+                                return Ok(Ok((recovery, lease)));
+                            }
+                            // Nothing has been done under this lease, so it can be acquired again, with more time.
+                            Some(JournalError::Unavailable("the response came after the lease had ended".to_owned()))
                         }
                         Err(error) => Some(error),
                     }
@@ -251,7 +304,9 @@ impl LeaseClient {
                     return Err(error.into());
                 }
             }
-            sleep(pause(self.clock.now().since_ms(began))).await;
+            if delegated.is_none() {
+                sleep(pause(self.clock.now().since_ms(began))).await;
+            }
         }
     }
 
@@ -268,8 +323,9 @@ impl LeaseClient {
             sleep(pause).await;
             let started = self.clock.now();
             if lease.pass(started) {
-                match self.journal.renew(&self.record, &self.identity).await {
-                    Ok(()) => lease.renewed(started, self.clock.now()),
+                let timing = self.timing();
+                match self.journal(timing).renew(&self.record, &self.identity).await {
+                    Ok(()) => lease.renewed_with(timing, started, self.clock.now()),
                     Err(JournalError::Lost(reason)) => {
                         tracing::warn!(recovery = self.record, reason, "lost the executor lease on the MysqlFailover");
                         lease.lost();

@@ -20,7 +20,7 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
-use kube::{Api, Client};
+use kube::{Api, Client, api::DeleteParams};
 
 use self::pod::{Program, Setup};
 use super::{
@@ -120,6 +120,35 @@ impl Hasher for Fnv {
     }
 }
 
+/// Builds the pod that does `work`, with the administrator's settings.
+pub(crate) fn template(setup: &Setup, work: &Work) -> PodTemplateSpec {
+    let options = setup.options.clone().unwrap_or_default();
+    let configured = |pod, resources| PodTemplateSpec { metadata: None, spec: Some(options.configure(pod, resources)) };
+    let mut template = match work {
+        Work::Program(program) => configured(pod::of(setup, program), options.resources.as_ref()),
+        Work::HookContainer(pod) => {
+            let mut pod = (**pod).clone();
+            pod::add_pull_secrets(setup, &mut pod);
+            configured(pod, options.hook_resources.as_ref())
+        }
+        Work::Owners(template) => (**template).clone(),
+    };
+    options.placement.apply(template.spec.get_or_insert_default());
+    options.add_metadata(template.metadata.get_or_insert_default());
+    template
+}
+
+/// Checks whether RBAC has denied a request, as opposed to a quota or an admission policy.
+pub(crate) fn lacks_permission(error: &CallError) -> bool {
+    error.is_forbidden() && error.to_string().contains("\" in API group \"")
+}
+
+/// Describes a failed request about a Job, with the fix for a missing permission.
+pub(crate) fn explain(error: &CallError) -> String {
+    let fix = if lacks_permission(error) { "; add this namespace to the chart value jobs.namespaces" } else { "" };
+    format!("{error}{fix}")
+}
+
 /// Builds the Job object for `task`.
 #[must_use]
 pub fn job(setup: &Setup, task: &Task<'_>) -> Job {
@@ -127,17 +156,9 @@ pub fn job(setup: &Setup, task: &Task<'_>) -> Job {
     let labels = labels.into_iter().chain(task.hook.map(|hook| (LABEL_HOOK, hook)));
     let labels: BTreeMap<_, _> =
         labels.filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name.to_owned(), label(text))).collect();
-    let options = setup.options.clone().unwrap_or_default();
-    let configured = |pod, resources| PodTemplateSpec { metadata: None, spec: Some(options.configure(pod, resources)) };
-    let mut template = match &task.work {
-        Work::Program(program) => configured(pod::of(setup, program), options.resources.as_ref()),
-        Work::HookContainer(pod) => configured((**pod).clone(), options.hook_resources.as_ref()),
-        Work::Owners(template) => (**template).clone(),
-    };
+    let mut template = template(setup, &task.work);
     template.spec.get_or_insert_default().active_deadline_seconds = task.run_s;
-    let metadata = template.metadata.get_or_insert_default();
-    metadata.labels.get_or_insert_default().extend(labels.clone());
-    options.add_metadata(metadata);
+    template.metadata.get_or_insert_default().labels.get_or_insert_default().extend(labels.clone());
     Job {
         metadata: ObjectMeta {
             name: Some(task.name.clone()),
@@ -188,6 +209,12 @@ impl Jobs {
             Err(error) if error.is_already_exists() => Ok(false),
             Err(error) => Err(error),
         }
+    }
+
+    /// Deletes a Job. It remains visible until its pods are gone.
+    pub(crate) async fn delete(&self, namespace: &str, name: &str) -> Result<(), CallError> {
+        let api: Api<Job> = Api::namespaced(self.client.clone(), namespace);
+        within(BUDGET, "delete the Job", api.delete(name, &DeleteParams::foreground())).await.map(drop)
     }
 
     /// Creates the Job if it does not exist, and returns its progress. Idempotent.

@@ -134,6 +134,15 @@ impl Loaded {
         &self.name
     }
 
+    /// Returns the `resourceVersion`.
+    pub(crate) fn version(&self) -> &str {
+        &self.version.1
+    }
+
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.content.data.as_ref().is_some_and(|data| data.contains_key(key))
+    }
+
     /// Returns the raw value of a key.
     ///
     /// # Errors

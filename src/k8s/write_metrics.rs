@@ -62,7 +62,7 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let reads = request.method() == Method::GET;
+        let reads = request.method() == Method::GET || request.uri().query().is_some_and(|it| it.contains("dryRun="));
         let write = (!reads).then(|| Write::new(&self.counter, request.uri().path()));
         let response = self.inner.call(request);
         async move {

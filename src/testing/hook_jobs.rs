@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::{kubernetes::Kubernetes, statistics::Sample};
-use crate::api::{LABEL_HOOK, LABEL_RECORD};
+use crate::v1alpha1::{LABEL_HOOK, LABEL_RECORD};
 
 /// Hook events, each with the key in the record's `timings` that holds its time. [`GIVEN_UP`] is not a real key.
 const EVENTS: &[(&str, &str)] = &[

@@ -5,17 +5,23 @@
 //! arguments and environment, with Secrets read through the API server. A pod that exceeds `activeDeadlineSeconds` is
 //! killed.
 //!
+//! The pod of a waiting Job gets a loopback address, and the file `kubeconfig` beside the logs if it has a token. Its
+//! process ID is in a file named after the Job.
+//!
 //! Volumes are directories. A PersistentVolumeClaim maps to a directory that the test provides, a Secret to a directory
 //! with one file per key, and any other volume to an empty directory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    fs,
+    hash::{BuildHasher, RandomState},
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
 
+use backon::{ConstantBuilder, Retryable};
 use k8s_openapi::api::core::v1::{Container, Pod, Secret};
 use kube::{
     Api, Client, ResourceExt,
@@ -28,6 +34,7 @@ use tokio::{
 };
 
 use super::process::Process;
+use crate::{api::LABEL_WAITING, core::instances::protocol::CONTROL_PORT};
 
 /// Polling interval for new pods and for process exits.
 const AGAIN: Duration = Duration::from_millis(100);
@@ -111,15 +118,24 @@ impl Node {
     async fn pod(&self, pod: &Pod) -> io::Result<i32> {
         let spec = pod.spec.as_ref().ok_or_else(|| io::Error::other("the pod has no spec"))?;
         let container = spec.containers.first().ok_or_else(|| io::Error::other("the pod has no container"))?;
-        let folders = self.volumes(pod).await?;
+        let is_waiting = pod.labels().contains_key(LABEL_WAITING);
+        // The Secret of a waiting Job is created after the Job.
+        let patience = ConstantBuilder::new().with_delay(AGAIN).with_max_times(if is_waiting { 600 } else { 0 });
+        let folders = (|| self.volumes(pod)).retry(patience).await?;
         let mut args = vec!["-i".to_owned()];
         args.extend(self.env(container, &folders).await?);
-        match &container.command {
+        if is_waiting {
+            args.extend(self.give_address(pod, spec.automount_service_account_token == Some(true)).await?);
+        }
+        match container.command.as_ref().filter(|command| !command.concat().ends_with("/program/baton")) {
             Some(command) => args.extend(command.iter().cloned()),
             None => args.push(self.program.to_string_lossy().into_owned()),
         }
         args.extend(container.args.iter().flatten().cloned());
         let mut process = Process::start("env", &args, &self.log(pod))?;
+        if let Some(job) = pod.labels().get("batch.kubernetes.io/job-name").filter(|_| is_waiting) {
+            fs::write(self.folder.join(format!("{job}.pid")), process.pid().to_string())?;
+        }
         let limit = spec.active_deadline_seconds.and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
         let began = Instant::now();
         loop {
@@ -131,6 +147,20 @@ impl Node {
             }
             sleep(AGAIN).await;
         }
+    }
+
+    /// Reports a pod as running at an address of its own, and returns the variables that its process needs for that.
+    async fn give_address(&self, pod: &Pod, has_token: bool) -> io::Result<Vec<String>> {
+        let [first, second, third, ..] = RandomState::new().hash_one(pod.uid()).to_le_bytes();
+        let (ip, name) = (format!("127.{}.{second}.{}", first | 1, third % 254 + 1), pod.name_any());
+        let status = json!({ "status": { "phase": "Running", "podIP": ip, "podIPs": [{ "ip": ip }] } });
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &self.namespace);
+        pods.patch_status(&name, &PatchParams::default(), &Patch::Merge(&status)).await.map_err(io::Error::other)?;
+        let token = has_token.then(|| format!("KUBECONFIG={}", self.folder.join("kubeconfig").display()));
+        Ok([format!("BATON_CONTROL_ADDRESS={ip}:{CONTROL_PORT}"), format!("POD_NAME={name}")]
+            .into_iter()
+            .chain(token)
+            .collect())
     }
 
     /// Prepares the pod's volumes and returns their directories by mount path.

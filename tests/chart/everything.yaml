@@ -66,7 +66,7 @@ spec:
                 operator: Exists
           namespaceSelector: {}
 ---
-# Hook pods need no ingress.
+# Hook pods need no other ingress.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -90,7 +90,7 @@ spec:
       - port: 53
         protocol: UDP
 ---
-# Hook pods need no ingress.
+# Hook pods need no other ingress.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -511,9 +511,14 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 rules:
+  # delete ends a hook whose retries would come after the call for a later epoch.
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [get, create]
+    verbs: [get, list, create, delete]
+  # Only for dry runs, which show whether a hook's pod would be admitted.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [create]
   # Reads the PodTemplates that hooks reference.
   - apiGroups: [""]
     resources: [podtemplates]
@@ -575,9 +580,14 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 rules:
+  # delete ends a hook whose retries would come after the call for a later epoch.
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [get, create]
+    verbs: [get, list, create, delete]
+  # Only for dry runs, which show whether a hook's pod would be admitted.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [create]
   # Reads the PodTemplates that hooks reference.
   - apiGroups: [""]
     resources: [podtemplates]
@@ -929,6 +939,8 @@ spec:
               value: "256Mi"
             - name: BATON_JOB_HOOK_RESOURCES
               value: "{\"limits\":{\"memory\":\"1Gi\"}}"
+            - name: BATON_JOB_PLACEMENT
+              value: "{\"tolerations\":[{\"key\":\"node-role.kubernetes.io/control-plane\",\"operator\":\"Exists\"}]}"
             - name: BATON_JOB_POD_ANNOTATIONS
               value: "{\"linkerd.io/inject\":\"disabled\"}"
             - name: BATON_JOB_POD_LABELS
@@ -1329,9 +1341,13 @@ spec:
         (variables.proxy.?accountSecretNames.orValue(null) == null ? [] : variables.proxy.?accountSecretNames.value()).map(s, dyn(s)) +
         (variables.instances.?initSql.orValue(null) == null ? [] : variables.instances.?initSql.value()).map(s, s.?secretName.orValue('')) +
         (variables.new.?routing.?consul.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?otherDomains != variables.old.?otherDomains || variables.new.?queries.?domain != variables.old.?queries.?domain ||
+          variables.new.?routing.?deleteWhenPruned != variables.old.?routing.?deleteWhenPruned ||
           variables.new.?routing.?consul != variables.old.?routing.?consul)
           ? [variables.new.routing.consul.?secretName.orValue(variables.unnamed)] : []) +
         (variables.new.?routing.?dns.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?otherDomains != variables.old.?otherDomains || variables.new.?queries.?domain != variables.old.?queries.?domain ||
+          variables.new.?routing.?deleteWhenPruned != variables.old.?routing.?deleteWhenPruned ||
           variables.new.?routing.?dns != variables.old.?routing.?dns)
           ? [variables.new.routing.dns.?tsigSecretName.orValue(variables.unnamed)] : []) +
         (variables.new.?routing.?proxies.orValue(null) == null ? [] : variables.new.?routing.?proxies.value())

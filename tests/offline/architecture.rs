@@ -19,7 +19,7 @@ const MODULES: &[(&str, &[&str])] = &[
 ];
 
 /// The modules of `controllers`. Each may use only those before it.
-const CONTROLLERS: &str = "model tasks shared control_loop unreadable optional_kinds routing failover hooks instances backups proxy quarantine fleet users cluster";
+const CONTROLLERS: &str = "model tasks control waiting shared control_loop unreadable optional_kinds routing failover hooks instances backups proxy quarantine fleet users cluster";
 
 /// The data sources of the HTTP handlers, with the modules that they may use in addition to those of `http`.
 const HTTP_BACKEND: (&str, &[&str]) = ("src/http/backend", &["controllers", "k8s", "mysql"]);
@@ -41,7 +41,7 @@ fn sources(path: &Path) -> Vec<(String, String)> {
 /// Returns the path and the code of every file of a module, without comments, unit tests and released names.
 fn code(module: &str) -> Vec<(String, String)> {
     let tests =
-        Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)|pub use crate::\{?compat[^;]*")
+        Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)|pub\S* use crate::\{?compat[^;]*")
             .unwrap();
     let files = [module.to_owned(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));
     assert!(files.iter().any(|found| !found.is_empty()), "{module} does not exist");

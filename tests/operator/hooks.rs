@@ -46,7 +46,7 @@ pub fn shell(name: &str, on: &[&str], policy: &str, line: &str) -> Value {
     json!({ "name": name, "on": on, "failurePolicy": policy, "timeout": "15s", "job": job })
 }
 
-async fn secret(fixture: &Fixture, name: &str, data: Value) {
+pub async fn secret(fixture: &Fixture, name: &str, data: Value) {
     let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": data });
     fixture.kubernetes.apply("Secret", secret).await.unwrap();
 }

@@ -41,6 +41,7 @@ mod released;
 mod replication;
 mod restarted;
 mod routed;
+mod runbook;
 mod semi_sync;
 mod shards;
 mod tenancy;

@@ -372,7 +372,12 @@ variables.new.?instances.orValue(null) != null && variables.new.?instances != va
 {{/* Environment variables for the optional settings of Job pods. "$$" keeps Kubernetes from expanding $(NAME) in a value. */}}
 {{- define "baton.jobPodEnv" -}}
 {{- with .Values.jobs }}
-{{- $options := dict "POD_LABELS" .podLabels "POD_ANNOTATIONS" .podAnnotations "POD_SECURITY_CONTEXT" .podSecurityContext "HOOK_RESOURCES" .hookResources }}
+{{- $options := dict "POD_LABELS" .podLabels "POD_ANNOTATIONS" .podAnnotations "POD_SECURITY_CONTEXT" .podSecurityContext "HOOK_RESOURCES" .hookResources "WAITING" .waiting "PLACEMENT" dict }}
+{{- range $key, $value := dict "nodeSelector" .nodeSelector "tolerations" (.tolerations | default $.Values.tolerations) "affinity" .affinity "priorityClassName" .priorityClassName }}
+{{- if $value }}
+{{- $_ := set $options.PLACEMENT $key $value }}
+{{- end }}
+{{- end }}
 {{- $requests := omit .resources.requests "cpu" "memory" }}
 {{- $limits := omit .resources.limits "memory" }}
 {{- if or $requests $limits }}

@@ -50,9 +50,20 @@ metadata:
   labels:
     {{- include "baton.labels" $root | nindent 4 }}
 rules:
+  # delete ends a hook whose retries would come after the call for a later epoch.
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [get, create]
+    verbs: [get, list, create, delete]
+  # Only for dry runs, which show whether a hook's pod would be admitted.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [create]
+  {{- if $root.Values.jobs.waiting }}
+  # The certificate with which a waiting Job and the operator authenticate each other.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+  {{- end }}
   # Reads the PodTemplates that hooks reference.
   - apiGroups: [""]
     resources: [podtemplates]

@@ -43,6 +43,17 @@ spec:
             matchLabels:
               {{- include "baton.selectorLabels" $ | nindent 14 }}
     {{- end }}
+    {{- if and $.Values.jobs.enabled $.Values.jobs.waiting }}
+    # The waiting Jobs.
+    - ports:
+        - port: 33070
+      to:
+        - podSelector:
+            matchExpressions:
+              - key: mysql.baton.dev/waiting
+                operator: Exists
+          {{- include "baton.namespaceSelector" $ | nindent 10 }}
+    {{- end }}
     {{- if include "baton.instancesEnabled" $ }}
     # The instance managers.
     - ports:
@@ -68,8 +79,35 @@ spec:
   {{- end }}
 {{- if $.Values.jobs.enabled }}
 {{- range (include "baton.jobNamespaces" $ | fromJson).names }}
+{{- if $.Values.jobs.waiting }}
 ---
-# Hook pods need no ingress.
+# Only the operator connects to waiting Jobs.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "baton.fullname" $ }}-waiting-jobs
+  namespace: {{ . | toYaml }}
+  labels:
+    {{- include "baton.labels" $ | nindent 4 }}
+spec:
+  podSelector:
+    matchExpressions:
+      - key: mysql.baton.dev/waiting
+        operator: Exists
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: 33070
+      from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: {{ $.Release.Namespace | toYaml }}
+          podSelector:
+            matchLabels:
+              {{- include "baton.selectorLabels" $ | nindent 14 }}
+{{- end }}
+---
+# Hook pods need no other ingress.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

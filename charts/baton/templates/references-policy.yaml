@@ -103,6 +103,8 @@ spec:
         {{ include "baton.celList" "variables.instances.?initSql" }}.map(s, s.?secretName.orValue('')) +
         {{- range $field, $key := dict "dns" "tsigSecretName" "consul" "secretName" }}
         (variables.new.?routing.?{{ $field }}.hasValue() && (variables.newSource || variables.new.?domain != variables.old.?domain ||
+          variables.new.?otherDomains != variables.old.?otherDomains || variables.new.?queries.?domain != variables.old.?queries.?domain ||
+          variables.new.?routing.?deleteWhenPruned != variables.old.?routing.?deleteWhenPruned ||
           variables.new.?routing.?{{ $field }} != variables.old.?routing.?{{ $field }})
           ? [variables.new.routing.{{ $field }}.?{{ $key }}.orValue(variables.unnamed)] : []) +
         {{- end }}

@@ -60,7 +60,9 @@ pub mod mysql_cluster {
 
     pub use self::{
         backup::{Backup, Restore},
+        hooks::Hook,
         instances::Instances,
+        servers::Server,
     };
     use crate::v1alpha1::mysql_cluster as complete;
     pub use crate::v1alpha1::mysql_cluster::*;
@@ -71,7 +73,6 @@ pub mod mysql_cluster {
         MysqlClusterSpec {
             cluster_name: Option<String>,
             domain: Option<String>,
-            servers: Vec<Server>,
             pod_selector: Option<LabelSelector>,
             port: u16,
             discovery: Discovery,
@@ -83,13 +84,13 @@ pub mod mysql_cluster {
             detection: Detection,
             failover: Failover,
             repair: Repair,
-            hooks: Vec<Hook>,
             routing: Option<Routing>,
             paused: bool,
             maintenance: Vec<Maintenance>
         }
         optional { instances: Instances, backup: Backup, restore: Restore }
-        lacks { standby, import }
+        lists { servers: Server, hooks: Hook }
+        lacks { standby, import, variables, other_domains }
     }
 
     impl MysqlCluster {
@@ -116,6 +117,72 @@ pub mod mysql_cluster {
         #[doc(hidden)]
         pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             Deserialize::deserialize(deserializer)
+        }
+    }
+
+    /// The servers of a cluster, and how Baton connects to them.
+    pub mod servers {
+        use std::collections::BTreeMap;
+
+        pub use crate::v1alpha1::mysql_cluster::servers::*;
+        use crate::v1alpha1::mysql_cluster::{PromotionRule, servers as complete};
+
+        frozen! {
+            /// A MySQL server that is given by its address.
+            Server {
+                host: String,
+                port: u16,
+                zone: Option<String>,
+                region: Option<String>,
+                labels: BTreeMap<String, String>,
+                promotion: Option<PromotionRule>
+            }
+            lacks { replication_address }
+        }
+    }
+
+    /// `spec.hooks`: actions that run as Jobs before or after a failover or switchover.
+    pub mod hooks {
+        use std::collections::BTreeMap;
+
+        pub use crate::v1alpha1::mysql_cluster::hooks::*;
+        use crate::v1alpha1::{common::Duration, mysql_cluster::hooks as complete};
+
+        frozen! {
+            /// A hook: the events that trigger it, and its action.
+            Hook {
+                name: String,
+                events: Vec<HookEvent>,
+                on: Vec<HookEvent>,
+                failure_policy: FailurePolicy,
+                wait: bool,
+                timeout: Duration,
+                retries: u32,
+                sql: Option<SqlHook>,
+                dns: Option<DnsHook>,
+                job: Option<JobHook>,
+                pod_template_name: Option<String>
+            }
+            optional { http: HttpHook }
+            lacks { when_unreachable, prestart }
+        }
+        frozen! {
+            /// An HTTP request.
+            HttpHook {
+                url: String,
+                method: String,
+                headers: BTreeMap<String, String>,
+                body: Option<String>,
+                secret_name: Option<String>
+            }
+            lacks { expect }
+        }
+
+        impl Hook {
+            /// Returns the events that run the hook, whether they are listed in `events` or in `on`.
+            pub fn runs_on(&self) -> impl Iterator<Item = HookEvent> {
+                self.events.iter().chain(&self.on).copied()
+            }
         }
     }
 

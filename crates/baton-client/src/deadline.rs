@@ -59,7 +59,19 @@ pub fn observe(took_ms: u64) {
 /// Returns `budget` plus the time that the API server's slow responses currently need.
 #[doc(hidden)]
 pub fn extended(budget: Duration) -> Duration {
-    budget.saturating_add(Duration::from_millis(with_latency(|latency, now| latency.allowance_ms(now)).unwrap_or(0)))
+    budget.saturating_add(Duration::from_millis(allowance_ms()))
+}
+
+/// Returns the time that the API server's slow responses currently need, in milliseconds.
+#[doc(hidden)]
+pub fn allowance_ms() -> u64 {
+    with_latency(|latency, now| latency.allowance_ms(now)).unwrap_or(0)
+}
+
+/// Starts from the allowance that another process has found necessary.
+#[doc(hidden)]
+pub fn adopt(allowance_ms: u64) {
+    with_latency(|latency, now| latency.adopt(now, allowance_ms));
 }
 
 /// A failed call to the API server.

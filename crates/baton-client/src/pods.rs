@@ -53,7 +53,7 @@ pub fn servers_of<'a>(
         let addr = ServerAddr::new(status.pod_ip.as_deref()?, port).ok().filter(|_| !ended)?;
         let place = spec.node_name.as_ref().and_then(|node| places.get(node)).cloned().unwrap_or_default();
         let (Place { zone, region }, labels, pod_name) = (place, pod.labels().clone(), pod.metadata.name.clone());
-        let facts = ServerFacts { zone, region, labels, promotion: None, pod: true, pod_name, instance: None };
+        let facts = ServerFacts { zone, region, labels, pod: true, pod_name, ..ServerFacts::default() };
         let named = spec.hostname.as_ref().zip(spec.subdomain.as_ref());
         let tls_name = named.map(|(host, domain)| {
             format!("{host}.{domain}.{}.svc", pod.namespace().unwrap_or_else(|| "default".to_owned()))

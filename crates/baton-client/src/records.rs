@@ -1,6 +1,7 @@
 //! Reads the `MysqlFailover` records of recoveries.
 
 pub mod history;
+pub mod hooks;
 pub mod translate;
 
 use baton_api::v1alpha1::MysqlFailover;

@@ -118,6 +118,7 @@ pub fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
 pub fn server(addr: &ServerAddr) -> Server {
     Server {
         host: addr.host().to_owned(),
+        replication_address: None,
         port: addr.port(),
         zone: None,
         region: None,

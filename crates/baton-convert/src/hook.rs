@@ -90,8 +90,8 @@ pub(super) fn hooks(
     if !hooks.is_empty() {
         report.next.push(format!(
             "hooks: review the imported commands ({}), and check them for passwords. Each runs as a non-root user in \
-             the hook image with a timeout of {TIMEOUT}, and fails on a nonzero exit code. Set jobs.enabled=true in \
-             the Helm chart",
+             the hook image with a timeout of {TIMEOUT}, and fails on a nonzero exit code. Set jobs.enabled=true and \
+             jobs.waiting=2 in the Helm chart",
             hooks.len()
         ));
     }
@@ -151,5 +151,7 @@ fn hook(script: Script, text: String, image: &str) -> Hook {
             service_account_name: None,
         }),
         pod_template_name: None,
+        when_unreachable: None,
+        prestart: script.aborts.then_some(true),
     }
 }

@@ -8,6 +8,8 @@ mod row;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+#[doc(hidden)]
+pub use self::row::object_name;
 pub use self::{
     reader::{Reader, TooManyRows},
     row::{COLUMNS, column},
@@ -62,6 +64,21 @@ pub struct Inventory {
     pub warnings: Vec<String>,
     /// The reason why the inventory is incomplete, if its source has more rows than it returned.
     pub partial: Option<String>,
+    /// The further values of the clusters that have any, by the name of their `MysqlCluster` object.
+    #[doc(hidden)]
+    pub details: BTreeMap<String, Details>,
+}
+
+/// The values of a listed cluster that [`Listed`] has no field for.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Details {
+    /// The domains after the first in alphabetical order.
+    pub other_domains: Vec<String>,
+    /// The values of the columns that the template uses, by column.
+    pub variables: BTreeMap<String, String>,
+    /// The column `replication_address`, by server.
+    pub replication_addresses: BTreeMap<ServerAddr, String>,
 }
 
 impl Inventory {
@@ -189,6 +206,8 @@ fn held(inventory: &Inventory, gone: usize, all: usize, problem_count: usize, pr
             "the inventory omits {}, but pruning is suspended until the fleet's other problems are fixed",
             counted(gone, "cluster")
         )),
+        // A small fleet could otherwise never retire a cluster.
+        () if gone == 1 && share > 0 => None,
         () if gone.saturating_mul(100) > all.saturating_mul(share) => Some(format!(
             "the inventory omits {gone} of {all} clusters, more than prune.maxShare ({share}%), so no MysqlCluster is \
              pruned"

@@ -307,7 +307,7 @@ mod tests {
         assert_eq!((refuses.ready, refuses.reason), (false, "HookRefuses"));
         assert_eq!(
             refuses.message,
-            "the PreFailover hook ask can never run, and its failure aborts every failover: a shell would run it"
+            "the PreFailover hook ask cannot run, and its failure aborts every failover: a shell would run it"
         );
         assert!(readiness(Event::PreFailover, None).ready);
         assert!(readiness(Event::PreSwitchover, Some("a shell would run it")).ready);

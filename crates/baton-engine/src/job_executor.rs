@@ -20,7 +20,7 @@ use baton_core::{
     },
     model::{
         id::ServerAddr,
-        observation::ProbeResult,
+        observation::{Facts, ProbeResult},
         policy::Policy,
         snapshot::{Reach, Snapshot, scope::Scope, workload::Recorded},
     },
@@ -110,7 +110,7 @@ impl<W: ClusterPorts> JobExecutor<W> {
     }
 
     /// Adds the servers that the MysqlFailover record names, and waits up to `FIRST_PROBE_MS` for every server's first
-    /// probe.
+    /// probe, and for its lag if that can exclude it.
     async fn probe_all(&mut self, record: &Recovery) {
         let candidates = record.candidates.iter().map(|candidate| &candidate.server);
         let named = record.ackers.iter().chain(&record.pending_replicas).chain(&record.new_primary).chain(candidates);
@@ -120,7 +120,15 @@ impl<W: ClusterPorts> JobExecutor<W> {
         }
         self.publish_schedule();
         let began = self.ports.now();
-        let unprobed = |snapshot: &Snapshot| snapshot.servers.values().any(|state| state.reach() == Reach::Unknown);
+        let needs_lag = self.policy.promotion.max_lag_s.is_some() && !record.phase.promoted();
+        let lacks_lag = |facts: &Facts| needs_lag && facts.lag_s.is_none() && !facts.errors.contains_key(Facts::LAG);
+        let unprobed = |snapshot: &Snapshot| {
+            snapshot.servers.values().any(|state| match state.reach() {
+                Reach::Unknown => true,
+                Reach::Answering(seen) => !seen.channels.is_empty() && lacks_lag(&seen.facts),
+                Reach::Failing(_) => false,
+            })
+        };
         while unprobed(&self.snapshot) && self.ports.now().since_ms(began) < FIRST_PROBE_MS {
             let ports = Arc::clone(&self.ports);
             self.observe(ports.sleep_ms(TICK_MS)).await;

@@ -1,12 +1,12 @@
 //! Reads the privileges of Baton's account and reports those that a failover needs but the account lacks. Without this
 //! check, a missing privilege would only show when a failover step is denied.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
+use baton_core::model::version::{Flavor, Version};
 use mysql_async::{Row, Value};
 
 use crate::{error::SessionError, session::Session};
-use baton_core::model::version::{Flavor, Version};
 
 /// Lists the privileges of the account, including those of its roles.
 const GRANTS: &str = "SHOW GRANTS";
@@ -44,8 +44,40 @@ const MARIADB: &[&str] = &[
 /// # Errors
 /// [`SessionError`].
 pub async fn held(session: &mut Session, budget_ms: u64) -> Result<BTreeSet<String>, SessionError> {
-    let rows = session.query("SHOW GRANTS", GRANTS, 1, budget_ms).await?;
-    Ok(rows.iter().flatten().filter_map(text).flat_map(|grant| parse_grant(&grant)).collect())
+    Ok(Grants::read(session, budget_ms).await?.global())
+}
+
+/// The lines of `SHOW GRANTS`, without password hashes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Grants(Arc<[String]>);
+
+impl Grants {
+    pub(crate) async fn read(session: &mut Session, budget_ms: u64) -> Result<Self, SessionError> {
+        let rows = session.query("SHOW GRANTS", GRANTS, 1, budget_ms).await?;
+        let lines = rows.iter().flatten().filter_map(text);
+        Ok(Self(lines.map(|line| line.split(" IDENTIFIED ").next().unwrap_or_default().to_owned()).collect()))
+    }
+
+    pub(crate) fn global(&self) -> BTreeSet<String> {
+        self.0.iter().flat_map(|grant| parse_grant(grant)).collect()
+    }
+
+    /// Returns the account as a `GRANT` statement must name it.
+    pub(crate) fn account(&self) -> Option<String> {
+        let mut grantees = self.0.iter().filter_map(|line| line.split_once(" ON *.* TO ")).map(|(_, rest)| rest);
+        let account = grantees.find(|rest| rest.contains('@'))?;
+        Some(account.split(" WITH ").next()?.split(" REQUIRE ").next()?.to_owned())
+    }
+
+    /// Checks whether the account has `privilege` globally, in `schema`, or in schemas that a pattern names.
+    pub(crate) fn may_cover(&self, privilege: &str, schema: &str) -> bool {
+        self.0.iter().filter_map(|line| line.strip_prefix("GRANT ")?.split_once(" ON ")).any(|(granted, rest)| {
+            let on = rest.split('.').next().unwrap_or_default().trim_matches(['`', '"']);
+            let fits =
+                on == "*" || on == schema || on.split_once('%').is_some_and(|(start, _)| schema.starts_with(start));
+            fits && granted.split(", ").any(|name| name == privilege || name == ALL)
+        })
+    }
 }
 
 /// Returns the privileges that a failover needs and `held` lacks.

@@ -102,6 +102,18 @@ impl ProbeCache {
         self.lock
     }
 
+    /// Takes the latest results of the background checks. Returns whether the grants have changed since a part of the
+    /// probe was denied, in which case the next probe tries that part again.
+    pub(crate) fn update_checks(&mut self, checks: &CheckResults) -> bool {
+        let surveys = self.beside.survey.as_ref().zip(checks.survey.as_ref());
+        let is_regranted = !self.denied.is_empty() && surveys.is_some_and(|(old, new)| old.grants != new.grants);
+        if is_regranted {
+            (self.denied, self.sql) = Default::default();
+        }
+        self.beside.clone_from(checks);
+        is_regranted
+    }
+
     /// Returns the cache for a new connection. The server may have restarted, so the uptime must be read again.
     pub(crate) fn for_new_connection(mut self) -> Self {
         self.status.retain(|(name, _)| name != "uptime");

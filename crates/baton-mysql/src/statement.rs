@@ -93,19 +93,43 @@ impl Database {
     /// # Errors
     /// [`SessionError`]. After a timeout (`Silent`), the statement may have been executed.
     pub async fn run(&self, statement: &str, values: Vec<String>, limit: Duration) -> Result<u64, SessionError> {
+        self.run_with_rows(statement, values, limit, drop).await
+    }
+
+    /// Like [`Self::run`], and passes each row of each result to `each`.
+    #[doc(hidden)]
+    pub async fn run_with_rows(
+        &self,
+        statement: &str,
+        values: Vec<String>,
+        limit: Duration,
+        mut each: impl FnMut(Vec<(String, Option<String>)>),
+    ) -> Result<u64, SessionError> {
         let run = async {
             let mut conn = self.connect().await?;
             let values: Vec<_> = values.into_iter().map(Value::from).collect();
-            let changed = {
-                let result = conn.exec_iter(statement, values).await.map_err(SessionError::from)?;
-                let changed = result.affected_rows();
-                result.drop_result().await.map_err(SessionError::from)?;
-                changed
-            };
+            let mut result = conn.exec_iter(statement, values).await.map_err(SessionError::from)?;
+            let changed = result.affected_rows();
+            while !result.is_empty() {
+                result.for_each(|row| each(cells(&row))).await.map_err(row_error)?;
+            }
+            result.drop_result().await.map_err(SessionError::from)?;
             let _ended = conn.disconnect().await;
             Ok(changed)
         };
         within(limit, run).await
+    }
+
+    /// Logs in and prepares `statement` without running it. Returns the number of its placeholders.
+    #[doc(hidden)]
+    pub async fn prepare(&self, statement: &str, limit: Duration) -> Result<usize, SessionError> {
+        let prepare = async {
+            let mut conn = self.connect().await?;
+            let placeholders = conn.prep(statement).await.map_err(SessionError::from)?.num_params();
+            let _ended = conn.disconnect().await;
+            Ok(usize::from(placeholders))
+        };
+        within(limit, prepare).await
     }
 
     /// Returns the first `most` rows of `query`, each as a map from column name to text. NULL values are omitted.

@@ -40,12 +40,15 @@ pub struct Survey {
     pub(crate) events: Events,
     /// The global privileges of Baton's account.
     pub(crate) privileges: BTreeSet<String>,
+    pub(crate) grants: privileges::Grants,
     /// Privileges that Baton's account lacks for moving the server's scheduled events.
     pub(crate) missing_for_events: Vec<&'static str>,
     pub(crate) has_epoch_table: bool,
     pub(crate) has_long_binlog: bool,
     /// The result of [`replication_accounts`], which is read only where a test login cannot replace it.
     pub(crate) accounts: Option<Vec<AccountEntry>>,
+    /// The addresses to which the server's host name resolves.
+    pub(crate) ip_addresses: BTreeSet<String>,
 }
 
 async fn rows(session: &mut Session, label: &str, text: &str) -> Result<Vec<Row>, SessionError> {
@@ -77,7 +80,8 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
     let skipped = variable(FilterKind::MarkedForSkip.name()).filter(|value| *value != "REPLICATE");
     filters.add(FilterKind::MarkedForSkip, skipped.unwrap_or_default());
 
-    let privileges = privileges::held(session, STATEMENT_MS).await?;
+    let grants = privileges::Grants::read(session, STATEMENT_MS).await?;
+    let privileges = grants.global();
     let events = read_events(session, variable("event_scheduler").is_some_and(is_on)).await?;
     Ok(Survey {
         at,
@@ -90,9 +94,11 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
         missing_for_events: missing_for_events(session, &events, &privileges).await?,
         events,
         privileges,
+        grants,
         has_epoch_table: query_number(session, promotion::EPOCH_TABLE).await? == Some(1),
         has_long_binlog: has_long_binlog(session).await?,
         accounts: None,
+        ip_addresses: BTreeSet::new(),
     })
 }
 

@@ -160,7 +160,11 @@ impl Watch {
         loop {
             let pace = self.pace.borrow_and_update().clone();
             let held = pace.held && pace.hurry_ms.is_none() && state.full_probe_at.is_some();
-            state.cache.beside.clone_from(&state.checks.borrow());
+            if state.cache.update_checks(&state.checks.borrow()) {
+                // A session keeps the global privileges from its login.
+                session.close().await;
+                return Ok(Ended::OptionsChanged);
+            }
             // If Baton manages semi-sync, every probe of the primary is a full one. A manual change is then seen
             // immediately, and cached values cannot show a setting that Baton has already corrected.
             let complete = pace.held && options.keeps_semi_sync;

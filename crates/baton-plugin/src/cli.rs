@@ -144,6 +144,7 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
         Command::Pause(args) => pause::run(session, &args.into_args(true)).await,
         Command::Resume(args) => pause::run(session, &args.into_args(false)).await,
         Command::Maintenance(args) => maintenance::run(session, &args.into()).await,
+        Command::Hooks(command) => command.run(session).await,
         Command::Ack(args) => ack::run(session, &args.into()).await,
         Command::History { target, print } => history::run(session, &target, print.output()).await,
         Command::Logs(args) => logs::run(session, &args.into()).await,

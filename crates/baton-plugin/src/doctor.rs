@@ -2,6 +2,8 @@
 //!
 //! The fixes come from the runbook, docs/analyses.md, which is compiled into the binary.
 
+use std::collections::BTreeSet;
+
 use baton_api::v1alpha1::{
     MysqlCluster,
     mysql_cluster::{AnalysisStatus, TlsMode, instances::names::UP_TO_DATE, proxy::PROXY_READY},
@@ -85,7 +87,8 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let weak = condition(cluster, "TlsVerified");
     let weak = weak.filter(|tls| Reason::Plaintext.is(&tls.reason) || Reason::CaNotUsed.is(&tls.reason));
     let proxy = condition(cluster, PROXY_READY).filter(|proxy| proxy.status == "False");
-    let conditions = weak.into_iter().chain(condition(cluster, "SpecWarning")).chain(proxy);
+    let conditions =
+        weak.into_iter().chain(condition(cluster, "SpecWarning").filter(|it| !is_about_hooks(it))).chain(proxy);
     open.into_iter().chain(conditions.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
 }
 
@@ -116,9 +119,15 @@ fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition>
     let conditions = conditions.filter(|failed| failed.status != "True" && !Reason::Asynchronous.is(&failed.reason));
     let conditions =
         conditions.chain(condition(cluster, "Replicating").filter(|it| Reason::NotReplicating.is(&it.reason)));
+    let conditions = conditions.chain(condition(cluster, "SpecWarning").filter(|it| is_about_hooks(it)));
     let active = instances::inactive(cluster).is_none();
     let blocked = instances::rollout(cluster).is_some_and(|rollout| rollout.problem.is_some());
     conditions.filter(move |_| active).chain(condition(cluster, UP_TO_DATE).filter(|_| blocked))
+}
+
+/// Checks whether a warning is about a hook that has failed or would fail, which counts as a problem.
+fn is_about_hooks(warning: &Condition) -> bool {
+    Reason::HookCannotRun.is(&warning.reason) || Reason::HookFailed.is(&warning.reason)
 }
 
 /// Formats the analyses of one code, followed by the fix from the runbook.
@@ -134,8 +143,16 @@ fn finding(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> Stri
     format!(
         "{code}: {}\n{}",
         description.unwrap_or("Unknown to this plugin version."),
-        indented(&format!("{servers}{fix}"))
+        indented(&format!("{servers}{fix}{}", grants(analyses)))
     )
+}
+
+/// Returns the distinct `GRANT` statements in the messages about missing privileges, one per line.
+fn grants(analyses: &[AnalysisStatus]) -> String {
+    let missing = analyses.iter().filter(|one| one.code == Code::MissingRights.name());
+    let statements = missing.flat_map(|one| one.message.split(" GRANT ").skip(1)).filter_map(|it| it.split_once(';'));
+    let statements: BTreeSet<_> = statements.map(|(statement, _)| indented(&format!("GRANT {statement};"))).collect();
+    statements.into_iter().collect()
 }
 
 /// Extracts the fix for `code` from the runbook: the text after `**You**:` in its section, with code blocks indented.

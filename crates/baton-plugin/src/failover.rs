@@ -142,7 +142,7 @@ fn progress(record: &MysqlFailover, now: Timestamp) -> Progress {
         _ => None,
     };
     lines.push(record::result(record));
-    Progress { lines, ended }
+    Progress { lines, ended }.with_hooks(Some(record), now)
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@
 
 use std::{collections::BTreeSet, future::Future, io, time::Duration};
 
-use baton_client::render::pods::PodNames;
+use baton_api::v1alpha1::{MysqlFailover, mysql_failover::status::HookOutcome};
+use baton_client::render::{self, pods::PodNames};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -18,6 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// switchover or failover request immediately, but may retry failed checks for a few seconds.
 const PICKUP_TIMEOUT_S: i64 = 10;
 
+/// Seconds after the end of a recovery for which a command waits for its hooks.
+const HOOKS_WAIT_S: u64 = 15;
+
 /// Progress of a requested action, such as a switchover or failover, at one poll.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Progress {
@@ -28,6 +32,27 @@ pub(super) struct Progress {
 }
 
 impl Progress {
+    /// Adds the failed hooks of a finished recovery, and waits a little for those that still run. The outcome stays that
+    /// of the recovery.
+    pub(super) fn with_hooks(mut self, record: Option<&MysqlFailover>, now: Timestamp) -> Self {
+        let Some((record, status)) =
+            record.filter(|_| self.ended.is_some()).and_then(|it| Some((it, it.status.as_ref()?)))
+        else {
+            return self;
+        };
+        let failed = status.hooks.iter().filter(|run| run.outcome == HookOutcome::Failed);
+        self.lines.extend(failed.map(|run| format!("warning: hook {}", render::record::hook(run))));
+        if status.hooks.iter().any(|run| matches!(run.outcome, HookOutcome::Pending | HookOutcome::Running)) {
+            let ended_s = status.conditions.iter().map(|it| it.last_transition_time.0.as_second()).max();
+            if ended_s.is_some_and(|ended_s| now.as_second().abs_diff(ended_s) < HOOKS_WAIT_S) {
+                self.ended = None;
+            } else {
+                self.lines.push(format!("hooks are still running; see `kubectl baton history {}`", record.name_any()));
+            }
+        }
+        self
+    }
+
     /// Replaces pod addresses in the progress lines with pod names.
     pub(super) fn named(self, pods: &PodNames) -> Self {
         Self { lines: self.lines.iter().map(|line| pods.in_text(line)).collect(), ..self }

@@ -1,10 +1,13 @@
 //! `kubectl baton history`: lists the failovers and switchovers of a cluster, or shows the timeline of one.
 
 use baton_api::v1alpha1::{MysqlFailover, MysqlSwitchover, mysql_cluster::instances::names};
-use baton_client::render::{
-    history::{self, Entry, Kind, TimelineEntry},
-    pods::PodNames,
-    record, times,
+use baton_client::{
+    records::hooks::failed,
+    render::{
+        history::{self, Entry, Kind, TimelineEntry},
+        pods::PodNames,
+        record, times,
+    },
 };
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -68,8 +71,10 @@ fn list(
         let block = entry.block_ms.map(times::took).unwrap_or_default();
         // Earlier releases named records like pods: the cluster's name and a number.
         let like_pod = |record: &MysqlFailover| names::number(&record.spec.cluster_name, &entry.name).is_some();
+        let hooks = records.iter().filter(|record| is_entry_of(&entry, record, switchovers)).flat_map(failed);
+        let outcome = hooks.fold(entry.outcome.clone(), |text, (_, run)| format!("{text}, hook {} failed", run.name));
         let name = if records.first().is_some_and(like_pod) { format!("myf/{}", entry.name) } else { entry.name };
-        let mut row = vec![name, age, entry.cause, entry.from, entry.to, block, entry.lost, entry.outcome];
+        let mut row = vec![name, age, entry.cause, entry.from, entry.to, block, entry.lost, outcome];
         if wide {
             row.extend([entry.noted, entry.reason, entry.message]);
         }
@@ -104,6 +109,13 @@ fn timeline(found: &MysqlFailover, now: Timestamp) -> String {
         text += &format!("\nHooks:\n{}", indented(&hooks));
     }
     text
+}
+
+/// Checks whether a row of the list shows `record`, under its own name or under that of its switchover.
+fn is_entry_of(entry: &Entry, record: &MysqlFailover, switchovers: &[MysqlSwitchover]) -> bool {
+    let mut named = switchovers.iter().filter(|switchover| switchover.name_any() == entry.name);
+    record.name_any() == entry.name
+        || named.any(|it| it.status.iter().any(|status| status.record == record.metadata.name))
 }
 
 #[cfg(test)]

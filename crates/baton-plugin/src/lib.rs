@@ -13,6 +13,7 @@ pub mod explain;
 pub mod failover;
 mod follow;
 pub mod history;
+mod hooks;
 mod live;
 mod load;
 mod log_line;

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use baton_api::v1alpha1::{LABEL_CLUSTER, LABEL_RECORD};
+use baton_api::v1alpha1::{LABEL_CLUSTER, LABEL_RECORD, LABEL_WAITING};
 use baton_client::{deadline::CallError, names::label, render::pods::PodNames};
 use baton_core::report::printable;
 use jiff::{SignedDuration, Timestamp};
@@ -120,7 +120,10 @@ pub(super) async fn read(
     if operators.is_empty() {
         found.problems.push(PluginError::Silent(operator.selector.clone()).to_string());
     }
-    for pod in &operators {
+    // A waiting Job works for many clusters, as the operator does.
+    let waiting = ListParams::default().labels(LABEL_WAITING);
+    let waiting = api_call("list the pods of Jobs", access.api::<Pod>().list(&waiting)).await?.items;
+    for pod in operators.iter().chain(&waiting) {
         let own = |line: &Line| filter.matches(&line.text);
         add(access, pod, since, own, &mut found).await;
     }

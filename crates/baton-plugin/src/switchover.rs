@@ -112,7 +112,7 @@ fn progress(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: T
         SwitchoverPhase::RolledBack | SwitchoverPhase::Failed => Some(CommandOutcome::Failed),
     };
     lines.extend(ended.map(|_| record::switchover_result(switchover)));
-    Progress { lines, ended }
+    Progress { lines, ended }.with_hooks(record, now)
 }
 
 /// Returns the message for a switchover that has not started: its scheduled start time, or a warning that no operator

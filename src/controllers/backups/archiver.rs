@@ -20,7 +20,8 @@ use super::{
 use crate::{
     backup::protocol::{ASSIGN, ArchiveReport, Assignment},
     controllers::{
-        instances::{certificates, manager::Managers, observe::pod_problem},
+        control::{Managers, issuer::new_identity},
+        instances::observe::pod_problem,
         model::digest,
     },
     core::{instances::protocol::CONTROL_PORT, model::id::ServerAddr},
@@ -74,7 +75,7 @@ async fn identity(client: &Client, cluster: &MysqlCluster) -> Result<Managers, P
         Some(found) if pods::is_owned(&found, cluster) || is_orphan(&found, &cluster.name_any()) => found,
         Some(_) => return Err(conflict("Secret", &name)),
         None => {
-            let content = certificates::new_identity().map_err(|error| Problem::new(UNAVAILABLE, error))?;
+            let content = new_identity().map_err(|error| Problem::new(UNAVAILABLE, error))?;
             let data = Some(content.into_iter().map(|(key, value)| (key, ByteString(value.into()))).collect());
             let metadata = pods::metadata(name.clone(), &cluster.name_any(), cluster);
             let secret = Secret { metadata, data, ..Secret::default() };

@@ -24,11 +24,11 @@ use crate::{
         repository::Settings,
     },
     controllers::{
+        control::Managers,
         control_loop::per_cluster::ClusterController,
         instances::{
             InstanceSettings,
             engine_view::{EngineView, Marks},
-            manager::Managers,
         },
         model::{
             digest,

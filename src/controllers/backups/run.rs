@@ -21,7 +21,8 @@ use crate::{
         protocol::{ASSIGN, Assignment, BackupResult},
     },
     controllers::{
-        instances::{architecture, manager::Managers, observe::pod_problem},
+        control::Managers,
+        instances::{architecture, observe::pod_problem},
         model::repository,
     },
     core::model::id::ServerAddr,

@@ -50,8 +50,13 @@ impl From<SecretError> for ReadError {
 pub async fn of_record(client: &Client, namespace: &str, name: &str) -> Result<Desired, ReadError> {
     let records: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
     let record = call("read the MysqlFailover", records.get(name)).await?;
+    Box::pin(of_cluster(client, namespace, &record.spec.cluster_name)).await
+}
+
+/// Loads the desired state of the `MysqlCluster` `name`.
+pub(crate) async fn of_cluster(client: &Client, namespace: &str, name: &str) -> Result<Desired, ReadError> {
     let clusters: Api<MysqlCluster> = Api::namespaced(client.clone(), namespace);
-    let cluster = call("read the MysqlCluster", clusters.get(&record.spec.cluster_name)).await?.with_generated_names();
+    let cluster = call("read the MysqlCluster", clusters.get(name)).await?.with_generated_names();
     let secrets = Secrets::load(&Api::namespaced(client.clone(), namespace), &cluster.spec).await?;
     let instances = pods(client, namespace, members::selector(&cluster)).await?;
     let pods = pods(client, namespace, cluster.spec.pod_selector.clone()).await?;

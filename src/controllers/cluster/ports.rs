@@ -139,11 +139,17 @@ impl Servers for ClusterPorts {
 impl Journal for ClusterPorts {
     async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
         self.shutdown.check_recovery(recovery)?;
+        let Some(hooks) = &self.hooks else {
+            // This is a Job. It has written the record and verified the epoch when it acquired the executor lease.
+            passing("Begin", async { self.written(recovery) }).await;
+            return Ok(());
+        };
+        if let Some(jobs) = self.jobs.as_ref().filter(|_| hooks.desired().policy.failover.by_job) {
+            jobs.announce(recovery, false);
+        }
         passing("Begin", Box::pin(self.records.begin(recovery))).await?;
         self.written(recovery);
-        if let Some(hooks) = &self.hooks {
-            hooks.await_pre_failover(recovery).await.map_err(JournalError::Vetoed)?;
-        }
+        hooks.await_pre_failover(recovery).await.map_err(JournalError::Vetoed)?;
         if let Some(proxies) = &self.proxies {
             Box::pin(proxies.begin(recovery)).await;
         }
@@ -239,6 +245,7 @@ impl Jobs for ClusterPorts {
 
     async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
         passing("Leave", Box::pin(self.records.delegate_to_job(recovery))).await?;
+        self.jobs.as_ref().inspect(|jobs| jobs.announce(recovery, true));
         self.written(recovery);
         Ok(())
     }

@@ -42,6 +42,7 @@ use crate::{
         cluster::validation::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
         failover::records::{membership::membership, rebuild::rebuilds},
         instances::{members, standby},
+        model::routes::queried_domain,
         quarantine::export_job::exported_servers,
         shared::shards::{Shards, Term},
     },
@@ -110,6 +111,7 @@ struct Fingerprint {
     uid: Option<String>,
     generation: Option<i64>,
     primary: Option<String>,
+    domain: Option<String>,
     epoch: Option<i64>,
     exported: BTreeMap<ServerAddr, String>,
     rebuilds: BTreeMap<ServerAddr, Rebuild>,
@@ -370,6 +372,7 @@ impl Reconciler {
         };
         Fingerprint {
             uid: cluster.uid(),
+            domain: queried_domain(cluster),
             generation: cluster.metadata.generation,
             primary: status.and_then(|status| status.primary.clone()),
             epoch: status.and_then(|status| status.epoch),

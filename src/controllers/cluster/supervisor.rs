@@ -25,14 +25,18 @@ use crate::{
             switchovers::Switchovers,
         },
         hooks::{self, Hooks},
-        model::{connect::session_options, resources::ClusterResources},
+        model::{
+            connect::session_options,
+            resources::{ClusterResources, Objects},
+        },
         proxy::{self, Proxies},
         routing::{
             self, Routes,
             services::{Front, Routing},
         },
-        shared::{JobSettings, Shared, registry::ClusterHandle},
+        shared::{Shared, registry::ClusterHandle},
         tasks::{Task, next_round, send_if_changed, spawn},
+        waiting::Pool,
     },
     core::{
         model::{
@@ -48,7 +52,6 @@ use crate::{
         ports::Clock,
         probe_schedule::ClusterProbeSchedule,
     },
-    k8s::jobs::Jobs,
     mysql::{
         canary::Canary,
         epochs,
@@ -93,13 +96,26 @@ pub(crate) async fn run(shared: Shared, key: ClusterKey, mut resources: watch::R
             shared.owners.withdraw(&key);
         }
         // Boxed, like the other API calls of per-cluster tasks: inline, their state would stay allocated for every cluster.
-        Box::pin(report.reconcile(&current, engine.as_ref(), &owned)).await;
+        tokio::select! {
+            biased;
+            () = Box::pin(report.reconcile(&current, engine.as_ref(), &owned)) => {}
+            () = forward_objects(engine.as_ref(), &key, resources.clone()) => return,
+        }
         tokio::select! {
             changed = resources.changed() => if changed.is_err() { return },
             Ok(()) = ownership.changed() => {}
             () = view_changed(&mut engine, &key) => {}
             () = tokio::time::sleep(ROUND) => {}
         }
+    }
+}
+
+/// Passes changed records to the engine until `resources` is closed. A recovery or a hook must not wait for a slow
+/// write of the supervisor.
+async fn forward_objects(engine: Option<&Engine>, key: &ClusterKey, mut resources: watch::Receiver<ClusterResources>) {
+    while resources.changed().await.is_ok() {
+        let objects = resources.borrow_and_update().objects.clone();
+        engine.inspect(|engine| engine.observe(key, &objects));
     }
 }
 
@@ -120,10 +136,12 @@ struct Engine {
     options: watch::Sender<Arc<Options>>,
     history: watch::Sender<History>,
     routing: watch::Sender<Option<Arc<Routing>>>,
-    /// Highest epoch read from the epoch table on the servers. It can be higher than `status.epoch`, for example if the
+    /// Highest epoch read from the epoch table or from a route. It can be higher than `status.epoch`, for example if the
     /// MysqlCluster was recreated.
     server_epoch: watch::Receiver<Epoch>,
     hooks: Hooks,
+    /// The waiting Jobs for the cluster's failovers.
+    pool: Option<Pool>,
     routes: Routes,
     pods: KnownPods,
     /// Validated spec that the engine and its helper tasks currently use.
@@ -150,17 +168,14 @@ impl Engine {
         let servers = MysqlServers::new(options_receiver.clone(), Arc::clone(&timer)).owned_by(&spec.uid);
         let servers = Arc::new(servers.locking_while(ownership::is_owner(shared.ownership.clone())));
         let (spec_sender, spec_receiver) = watch::channel(Arc::clone(spec));
-        let context = routing::RouteContext {
-            shared: shared.clone(),
-            key: key.clone(),
-            desired: spec_receiver.clone(),
-            view: view.clone(),
-        };
-        let hooks = hook_runner(context.clone());
-        hooks.observe(&resources.objects);
+        let (specs, views) = (spec_receiver.clone(), view.clone());
+        let context = routing::RouteContext { shared: shared.clone(), key: key.clone(), desired: specs, view: views };
+        let hooks = hook_runner(context.clone(), &resources.objects);
         let (proxies, proxying) = proxy::start(context.clone(), routing_receiver.clone());
-        let (routes, evictions) = (Routes::start(context.clone()), evictions::run(context));
+        let (newest, server_epoch) = watch::channel(Epoch(0));
+        let (routes, evictions) = (Routes::start(context.clone(), newest.clone()), evictions::run(context));
         let (ports, pods) = ports(shared, key, spec, Arc::clone(&servers), (routing_receiver, proxies), hooks.clone());
+        let pool = ports.jobs.as_ref().and_then(|jobs| jobs.pool.clone());
         let rebuilds = crate::controllers::quarantine::rebuild::RebuildAdapter {
             shared: shared.clone(),
             key: key.clone(),
@@ -179,7 +194,6 @@ impl Engine {
         let task = Cluster::new(key.clone(), &shared.identity, ports, inputs, outputs).run();
         let (results, results_receiver) = mpsc::channel(PROBE_QUEUE);
         let relay = probes::relay(key.clone(), Arc::clone(&shared.metrics), results_receiver, probes);
-        let (newest, server_epoch) = watch::channel(Epoch(0));
         let probing = run_probes(watching, options_receiver, results, timer, servers, newest);
         ClusterAccepted { cluster: key, servers: spec.policy.servers.len() }.emit(&shared.metrics);
         let _tasks = vec![
@@ -191,6 +205,7 @@ impl Engine {
             spawn(evictions),
             proxying,
             spawn(hooks.clone().run_detection_hooks()),
+            spawn(hooks.clone().run_outage_hooks()),
         ];
         Self {
             desired,
@@ -199,6 +214,7 @@ impl Engine {
             routing,
             server_epoch,
             hooks,
+            pool,
             routes,
             pods,
             spec: spec_sender,
@@ -239,13 +255,13 @@ impl Engine {
     ) {
         // Recompute the recovery history even if no object changed, because it also depends on the age of the
         // MysqlFailover records.
-        self.history.send_replace(inputs::history(&resources.objects, key));
-        self.hooks.observe(&resources.objects);
+        self.observe(key, &resources.objects);
         let server_epoch = *self.server_epoch.borrow();
         self.desired.send_if_modified(|desired| {
             let older = desired.epoch < server_epoch;
             desired.epoch = desired.epoch.max(server_epoch);
-            older
+            let hooks = self.hooks.checked().filter(|hooks| *hooks != desired.policy.hooks);
+            hooks.map(|hooks| desired.policy.hooks = hooks).is_some() || older
         });
         if Arc::ptr_eq(&self.spec.borrow(), spec) {
             return;
@@ -262,21 +278,35 @@ impl Engine {
             }
             changed
         });
-        let desired = inputs::desired(spec);
+        let before = self.spec.send_replace(Arc::clone(spec));
+        self.hooks.start_checks();
+        let mut desired = inputs::desired(spec);
+        desired.policy.hooks = self.hooks.checked().unwrap_or(desired.policy.hooks);
         self.desired.send_replace(Desired { epoch: desired.epoch.max(server_epoch), ..desired });
-        if self.spec.borrow().routing != spec.routing {
+        if before.routing != spec.routing {
             self.routing.send_replace(routing(&shared.client, spec));
         } else if let Some(routing) = &*self.routing.borrow() {
             routing.set_leaving(spec.leaving.keys().cloned());
         }
-        self.spec.send_replace(Arc::clone(spec));
+    }
+
+    fn observe(&self, key: &ClusterKey, objects: &Objects) {
+        self.history.send_replace(inputs::history(objects, key));
+        self.hooks.observe(objects);
     }
 }
 
-fn hook_runner(routing::RouteContext { shared, key, desired, view }: routing::RouteContext) -> Hooks {
+fn hook_runner(
+    routing::RouteContext { shared, key, desired, view }: routing::RouteContext,
+    objects: &Objects,
+) -> Hooks {
     let records = Records::new(&shared.client, key.clone());
     let switchovers = Switchovers::new(&shared.client, &key.namespace);
-    Hooks::new(hooks::HookContext { shared, key, records, switchovers, desired, view })
+    let hooks =
+        Hooks::new(hooks::HookContext { shared, key, records, switchovers, desired, view, checks: Default::default() });
+    hooks.start_checks();
+    hooks.observe(objects);
+    hooks
 }
 
 /// Builds the ports through which the cluster's engine task reaches MySQL and Kubernetes. Also returns the pod
@@ -302,7 +332,7 @@ fn ports(
         proxies: Some(proxies),
         hooks: Some(hooks),
         leadership: Arc::new(shared.clone()),
-        jobs: jobs(shared, key, uid),
+        jobs: FailoverJobs::new(shared, key, uid),
         clock: shared.clock.clone(),
         metrics: Arc::clone(&shared.metrics),
         reporter: RecoveryReporter::new(key.clone(), uid, shared.events.clone()),
@@ -310,12 +340,6 @@ fn ports(
         limiter: shared.limiter.clone(),
     });
     (ports, pods)
-}
-
-/// Returns the factory for the cluster's failover Jobs, or `None` if Jobs are disabled.
-fn jobs(shared: &Shared, key: &ClusterKey, uid: &str) -> Option<FailoverJobs> {
-    let JobSettings { setup, tier } = shared.jobs.clone()?;
-    Some(FailoverJobs { jobs: Jobs::new(&shared.client, setup), key: key.clone(), uid: uid.to_owned(), tier })
 }
 
 /// Returns the manager of the primary Service, or `None` if the spec requests no such Service.

@@ -21,12 +21,9 @@ use super::{
 use crate::{
     controllers::{
         failover::records::{membership::membership, rebuild},
-        hooks::job,
+        hooks::spec as hook_spec,
         instances::members,
-        model::{
-            key_of,
-            routes::{ExternalRoutes, external_routes},
-        },
+        model::{key_of, routes::ExternalRoutes},
         quarantine::export_job,
     },
     core::model::{
@@ -156,9 +153,7 @@ pub(crate) fn validate(
 ) -> Result<Desired, Invalid> {
     let spec = &cluster.spec;
     let servers = servers(spec, pods)?;
-    if let Some(problem) = spec.hooks.iter().find_map(job::problem) {
-        return Err(Invalid::Hook(problem));
-    }
+    let hooks = hook_spec::settings(spec).map_err(Invalid::Limit)?;
     let status = cluster.status.clone().unwrap_or_default();
     let mut policy = Policy {
         cluster_name: cluster_name(cluster),
@@ -174,7 +169,7 @@ pub(crate) fn validate(
         repair_replicas: spec.repair.replicas == wire::RepairMode::Repair,
         paused: spec.paused,
         all_paused: None,
-        hooks: job::wanted(&spec.hooks),
+        hooks: hook_spec::wanted(&hooks),
         reading: routing::reading(spec),
         verification: verification(&spec.tls),
         instances: instance_policy(cluster, secrets)?,
@@ -196,9 +191,9 @@ pub(crate) fn validate(
         policy,
         invalid_name: names::invalid_in(spec),
         instances_problem: members::problem(cluster),
-        hooks: spec.hooks.clone(),
+        hooks: spec.hooks.iter().cloned().map(Into::into).collect(),
         routing: primary_service_config(spec),
-        routes: ExternalRoutes { has_proxy_status, ..external_routes(&cluster.name_any(), spec) },
+        routes: ExternalRoutes { has_proxy_status, hooks, ..ExternalRoutes::of(cluster) },
         leaving: pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.leaving.clone()?))).collect(),
         export: export_job::settings_of(spec, pods),
         saved: export_job::exported_servers(&status),

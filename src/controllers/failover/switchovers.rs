@@ -39,7 +39,8 @@ use crate::{
         status::{update, write_once},
     },
     v1alpha1::{
-        FIELD_MANAGER, LABEL_ON_DELETION, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec, MysqlSwitchoverStatus,
+        ANNOTATION_TEST_HOOKS, FIELD_MANAGER, LABEL_ON_DELETION, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec,
+        MysqlSwitchoverStatus,
         mysql_cluster::hooks::HookEvent,
         mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
     },
@@ -452,6 +453,23 @@ impl Switchovers {
         }
         Ok(())
     }
+}
+
+/// Returns the finished dry runs that ask for a test of the hooks and have no result of it yet. Each comes with its
+/// target, and with the names of the hooks to call.
+pub(crate) fn awaiting_hook_tests<'a>(
+    switchovers: &'a [MysqlSwitchover],
+    cluster: &'a str,
+    now: Timestamp,
+) -> impl Iterator<Item = (Request, Option<ServerAddr>, &'a str)> {
+    switchovers.iter().filter_map(move |object| {
+        let (called, status) = (object.annotations().get(ANNOTATION_TEST_HOOKS)?, object.status.as_ref()?);
+        let is_recent = object.creation_timestamp()?.0 + REFUSAL_HOOK_WINDOW >= now;
+        let is_checked = matches!(status.phase?, SwitchoverPhase::Succeeded | SwitchoverPhase::Refused);
+        let due = object.spec.dry_run && object.spec.cluster_name == cluster && is_recent && is_checked;
+        let target = status.to.as_ref().and_then(|text| text.parse().ok());
+        (due && status.hooks.is_empty()).then(|| (request(object, now), target, called.as_str()))
+    })
 }
 
 // Former names, kept so that programs written for earlier releases still compile.

@@ -18,7 +18,7 @@ use serde_json::{
 
 use crate::{
     core::{
-        fleet::{Listed, Seed},
+        fleet::{Details, Listed, Seed},
         model::id::ClusterKey,
     },
     k8s::{
@@ -33,6 +33,9 @@ const MANAGER: &str = "baton-fleet";
 /// Spec fields that a template must not set, because the inventory determines them.
 const INVENTORY_FIELDS: [&str; 4] = ["clusterName", "domain", "servers", "podSelector"];
 
+/// The reasons for rejecting a cluster that only a change of the template can remove.
+const REJECTIONS: [&str; 2] = ["InvalidSpec", "DuplicateRoute"];
+
 /// Summary of an existing `MysqlCluster` in the fleet's namespace.
 #[derive(Debug, Clone)]
 pub struct Member {
@@ -43,9 +46,13 @@ pub struct Member {
     /// The `Reconciling` condition is true, as during a failover. The object must not be deleted then, because the
     /// failover would be left unfinished.
     pub recovering: bool,
+    /// The reason of the `FailoverReady` condition, unless that is true.
+    pub(super) unprotected: Option<String>,
+    /// The message with which the operator has rejected the object.
+    pub(super) rejection: Option<String>,
     generation: Option<i64>,
     /// UID and `resourceVersion` at the time of the read.
-    read: (Option<String>, Option<String>),
+    pub(super) read: (Option<String>, Option<String>),
 }
 
 /// The fields of a `MysqlCluster` that a fleet reads.
@@ -96,11 +103,14 @@ impl Members {
 
     fn member(&self, object: &Summary) -> Member {
         let conditions = object.status["conditions"].as_array();
-        let is_true = |kind: &str| {
-            let mut conditions = conditions.into_iter().flatten();
-            conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
-        };
+        let field = |kind: &str, field: &str| conditions?.iter().find(|it| it["type"] == kind)?[field].as_str();
+        let is_true = |kind: &str| field(kind, "status") == Some("True");
+        let is_current = object.status["observedGeneration"].as_i64() == object.metadata.generation;
+        let is_rejected = is_current && field("Stalled", "reason").is_some_and(|it| REJECTIONS.contains(&it));
+        let reason = field("FailoverReady", "reason").unwrap_or("Observing");
         Member {
+            unprotected: (!is_true("FailoverReady")).then(|| reason.to_owned()),
+            rejection: field("Stalled", "message").filter(|_| is_rejected).map(str::to_owned),
             ours: object.labels().get(LABEL_FLEET) == Some(&self.fleet),
             ready: is_true("Ready"),
             recovering: is_true("Reconciling"),
@@ -121,7 +131,7 @@ impl Members {
         template: &Map<String, Value>,
         existing: Option<&Member>,
     ) -> Result<bool, CallError> {
-        let manifest = self.manifest(name, listed, template.clone(), existing);
+        let manifest = self.manifest(name, (listed, &Details::default()), template.clone(), existing);
         self.send(name, manifest, existing).await
     }
 
@@ -129,16 +139,23 @@ impl Members {
     pub(super) fn manifest(
         &self,
         name: &str,
-        listed: &Listed,
-        template: Map<String, Value>,
+        (listed, details): (&Listed, &Details),
+        mut template: Map<String, Value>,
         existing: Option<&Member>,
     ) -> Manifest {
+        let mut labels = template.remove("labels").filter(Value::is_object).unwrap_or_default();
+        labels[LABEL_FLEET] = json!(self.fleet);
         let mut manifest = json!({
             "apiVersion": format!("{GROUP}/{VERSION}"),
             "kind": "MysqlCluster",
-            "metadata": { "name": name, "labels": { LABEL_FLEET: self.fleet } },
+            "metadata": { "name": name, "labels": labels },
         });
         manifest["spec"] = spec(listed, template);
+        for (index, seed) in listed.servers.iter().enumerate() {
+            if let Some(address) = details.replication_addresses.get(&seed.addr) {
+                manifest["spec"]["servers"][index]["replicationAddress"] = json!(address);
+            }
+        }
         let hash = self.hasher.hash_one(&manifest);
         if existing.is_some_and(|existing| self.applied.get(name) == Some(&(hash, existing.generation))) {
             return Manifest { text: None, hash };

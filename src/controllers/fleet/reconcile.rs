@@ -3,22 +3,26 @@
 
 use std::collections::BTreeMap;
 
-use super::source;
+use kube::Api;
+
+use super::{source, template};
 use crate::{
     controllers::{
         fleet::{
             members::{Member, Members, inventory_field_in, yaml_boolean_problem},
             resource::{Fleet, Fleets, SyncResult},
         },
+        routing::retire::delete_routes,
         shared::Shared,
     },
     core::{
-        fleet::{Inventory, Problems, decide_pruning},
+        fleet::{Inventory, Problems, Reader, decide_pruning},
         model::{id::ClusterKey, time::Mono},
         report::reason::Reason,
     },
     engine::ports::Clock,
-    v1alpha1::LABEL_FLEET,
+    k8s::deadline::call,
+    v1alpha1::{LABEL_FLEET, MysqlCluster},
 };
 
 /// Controller of one fleet.
@@ -62,7 +66,8 @@ impl FleetController {
         let source = fleet.source(&self.shared.client).await;
         let source = source.map_err(|error| failure(error.category(), error.to_string()))?;
         let secrets = source.secrets();
-        let inventory = source::read(source, fleet.single_page()).await.map_err(|error| {
+        let reader = Reader::keeping(template::variables(&fleet.parse_template()));
+        let inventory = source::read(source, fleet.single_page(), reader).await.map_err(|error| {
             failure(Reason::SourceFailed.name(), format!("failed to read the inventory: {error}")).redacted(&secrets)
         })?;
         let existing = self.members.all().await;
@@ -70,7 +75,16 @@ impl FleetController {
 
         let mut problems = self.apply(fleet, &inventory, &existing).await;
         let missing = self.prune(fleet, &inventory, &existing, &missing, &mut problems).await;
+        let member = |name| existing.get(name).filter(|member| member.ours);
+        let members: Vec<_> = inventory.clusters.keys().map(|name| (name, member(name))).collect();
+        let rejected = members.iter().filter_map(|(name, member)| Some((name, (*member)?.rejection.as_ref()?)));
+        rejected.for_each(|(name, message)| problems.push(format!("MysqlCluster {name} is rejected: {message}")));
+        let unprotected = members.iter().filter_map(|(name, member)| {
+            Some(format!("{name}: {}", member.map_or(Some("Observing"), |it| it.unprotected.as_deref())?))
+        });
         let found = SyncResult {
+            ready: members.iter().filter(|(_, member)| member.is_some_and(|it| it.ready)).count(),
+            unprotected: unprotected.collect(),
             clusters: Some(inventory.clusters.len()),
             missing,
             reason: if problems.count() == 0 { "InStep" } else { "Incomplete" },
@@ -98,8 +112,13 @@ impl FleetController {
                 );
                 break;
             } else {
-                let manifest = self.members.manifest(name, listed, fleet.parse_template(), member);
-                if let Err(error) = self.members.send(name, manifest, member).await {
+                let details = &inventory.details.get(name).cloned().unwrap_or_default();
+                let applied = async {
+                    let template = template::render(fleet.parse_template(), name, listed, details)?;
+                    let manifest = self.members.manifest(name, (listed, details), template, member);
+                    self.members.send(name, manifest, member).await.map_err(|error| error.to_string())
+                };
+                if let Err(error) = applied.await {
                     problems.push(format!("MysqlCluster {name}: {error}"));
                 }
             }
@@ -137,7 +156,7 @@ impl FleetController {
                 }
             }
             tracing::warn!(fleet = %fleet.key(), name, "deleting a MysqlCluster that the inventory no longer lists");
-            match self.members.remove(name, member).await {
+            match Box::pin(self.retire(fleet, inventory, name, member)).await {
                 Ok(()) => remaining = remaining.saturating_sub(1),
                 Err(error) => problems.push(format!("MysqlCluster {name}: {error}")),
             }
@@ -146,6 +165,30 @@ impl FleetController {
             problems.push(blocked);
         }
         remaining
+    }
+
+    /// Deletes a cluster. Its routes go first, so that a failure is retried, and again afterwards, because the cluster
+    /// may have restored them in between.
+    async fn retire(
+        &mut self,
+        fleet: &Fleet,
+        inventory: &Inventory,
+        name: &str,
+        member: &Member,
+    ) -> Result<(), String> {
+        let clusters = Api::<MysqlCluster>::namespaced(self.shared.client.clone(), &fleet.key().namespace);
+        let cluster = call("read the MysqlCluster", clusters.get(name)).await.map_err(|error| error.to_string())?;
+        if cluster.metadata.resource_version != member.read.1 {
+            return Err("it was not deleted, because it has just changed".to_owned());
+        }
+        let is_used = |name: &str| {
+            let first = inventory.clusters.values().flat_map(|listed| &listed.domain);
+            let mut domains = first.chain(inventory.details.values().flat_map(|details| &details.other_domains));
+            domains.any(|domain| domain.trim_end_matches('.').eq_ignore_ascii_case(name.trim_end_matches('.')))
+        };
+        delete_routes(&self.shared, &cluster, is_used).await?;
+        self.members.remove(name, member).await.map_err(|error| error.to_string())?;
+        delete_routes(&self.shared, &cluster, is_used).await
     }
 
     /// Writes the fleet's status, and returns whether that succeeded.
@@ -168,6 +211,9 @@ fn validate(fleet: &Fleet) -> Result<(), String> {
         return Err(format!(
             "template.{field} must not be set, because the inventory determines it; remove it from spec.template"
         ));
+    }
+    if template.get("labels").is_some_and(|labels| !labels.is_object()) {
+        return Err("template.labels must be a map of label names to values".to_owned());
     }
     yaml_boolean_problem(&template).map_or(Ok(()), |problem| Err(problem.to_owned()))
 }

@@ -267,6 +267,12 @@ pub struct SyncResult {
     pub warnings: Vec<String>,
     /// Condition reason in CamelCase.
     pub reason: &'static str,
+    /// Number of listed clusters that are ready.
+    #[doc(hidden)]
+    pub ready: usize,
+    /// The listed clusters that could not fail over, each with the reason.
+    #[doc(hidden)]
+    pub unprotected: Vec<String>,
 }
 
 impl SyncResult {
@@ -371,6 +377,9 @@ fn status(found: Option<&SyncResult>, before: &MysqlFleetStatus, generation: Opt
     MysqlFleetStatus {
         observed_generation: generation,
         clusters: found.clusters.and_then(number).or(before.clusters),
+        ready: number(found.ready).filter(|_| read),
+        protected: found.clusters.and_then(|all| number(all.saturating_sub(found.unprotected.len()))),
+        unprotected: found.unprotected.iter().take(PROBLEMS_MAX).cloned().collect(),
         missing: number(found.missing).filter(|_| read).or(before.missing),
         problems: found.problems.iter().take(PROBLEMS_MAX).map(short).collect(),
         warnings: found.warnings.iter().map(short).collect(),
@@ -407,6 +416,8 @@ mod tests {
     #[test]
     fn conditions_distinguish_transient_failures_from_those_that_need_a_fix() {
         let found = |problems: &[&str], reason| SyncResult {
+            ready: 0,
+            unprotected: Vec::new(),
             clusters: Some(2),
             missing: 0,
             problems: problems.iter().map(|problem| (*problem).to_owned()).collect(),

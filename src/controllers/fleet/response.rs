@@ -8,7 +8,7 @@ use super::{
     json::{Kind, entries, kind, text},
     paging::Hints,
 };
-use crate::core::fleet::{COLUMNS, Inventory, Reader, column};
+use crate::core::fleet::{Inventory, Reader, column};
 
 /// Maximum size of a response, in bytes.
 pub const RESPONSE_MAX: usize = 16 << 20;
@@ -94,7 +94,7 @@ fn add_row(row: &RawValue, reader: &mut Reader) -> Result<(), String> {
             return Err(format!("row {} has more than the limit of {COLUMNS_MAX} columns", reader.rows() + 1));
         }
         let name = column(key);
-        cells.push(match (COLUMNS.contains(&name.as_str()), kind(value)) {
+        cells.push(match (reader.reads(&name), kind(value)) {
             (false, _) => (name, String::new()),
             // The inventory reader reports a nested list or object as an ignored column.
             (true, Kind::Array | Kind::Object) => (format!("{name} (a list or object)"), String::new()),

@@ -24,14 +24,17 @@ const LIMIT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// The reason why it cannot be read.
-pub(super) async fn read(source: Source, single_page: bool) -> Result<Inventory, String> {
+pub(super) async fn read(source: Source, single_page: bool, mut reader: Reader) -> Result<Inventory, String> {
     match source {
-        Source::Rows(rows) => Ok(Inventory::read(rows)),
+        Source::Rows(rows) => {
+            let added = rows.into_iter().try_for_each(|row| reader.add(&Vec::from_iter(row)));
+            added.map(|()| reader.finish()).map_err(|error| error.to_string())
+        }
         Source::Sql { host, port, user, password, database, ca, query } => {
             let addr = ServerAddr::new(&host, port).map_err(|error| error.to_string())?;
             let account = Account { user, password };
             let database = Database { addr, account, name: database, ca: ca.map(Pem) };
-            let (mut reader, mut added) = (Reader::default(), Ok(()));
+            let mut added = Ok(());
             let each = |cells: Vec<(String, Option<String>)>| {
                 let cells: Vec<_> = cells.into_iter().map(|(name, value)| (name, value.unwrap_or_default())).collect();
                 added = reader.add(&cells);
@@ -50,7 +53,7 @@ pub(super) async fn read(source: Source, single_page: bool) -> Result<Inventory,
                 ca,
                 timeout: LIMIT,
             };
-            web::read(request, &pointer, single_page).await
+            web::read(request, &pointer, single_page, reader).await
         }
     }
 }

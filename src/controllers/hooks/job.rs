@@ -10,7 +10,7 @@ use kube::{Api, Client};
 use crate::{
     core::{
         failover::{
-            hook::{Event, HookSpec, Run, variables},
+            hook::{Event, Run},
             recovery::Recovery,
         },
         model::id::ClusterKey,
@@ -31,8 +31,6 @@ use crate::{
     },
 };
 
-pub use baton_client::records::translate::{event_of, read_event};
-
 /// Time for which a finished hook Job is kept for inspection, in seconds.
 const KEEP_S: i32 = 86_400;
 /// Time allowed for Kubernetes' backoff before it replaces a failed pod, in seconds.
@@ -40,81 +38,15 @@ const POD_BACKOFF_S: i64 = 60;
 /// Mount path of the Secret of an `http` hook.
 const SECRET: &str = "/secret";
 
-/// Converts `spec.hooks` to the core's hook settings.
-#[must_use]
-pub fn wanted(hooks: &[Hook]) -> Vec<HookSpec> {
-    let wanted = |hook: &Hook| HookSpec {
-        name: hook.name.clone(),
-        on: hook.runs_on().map(read_event).collect(),
-        aborts: hook.failure_policy == FailurePolicy::Abort,
-        waits: hook.wait,
-        never: refusal(hook),
-    };
-    hooks.iter().map(wanted).collect()
-}
-
-/// Returns the reason why a hook must never be run, if there is one.
-pub(crate) fn refusal(hook: &Hook) -> Option<String> {
-    crate::k8s::names::invalid_in_hook(hook).or_else(|| unsafe_shell_reference(hook))
-}
-
-/// Returns an error message if a SQL or HTTP hook refers to an unknown variable. The CRD's validation rules cannot
-/// detect that.
-#[must_use]
-pub fn problem(hook: &Hook) -> Option<String> {
-    let unknown = |name: &&str| !variables::NAMES.contains(name);
-    let sql = hook.sql.iter().flat_map(|sql| sql.params.iter().map(String::as_str));
-    let http = hook.http.iter().flat_map(|http| http.headers.values().chain(&http.body).chain([&http.url]));
-    let unknown = sql.chain(http.flat_map(|text| referenced_names(text))).find(unknown)?;
-    Some(format!("hook {} refers to the unknown variable {unknown}", hook.name))
-}
-
-/// Returns the reason why a hook must never be run if its `sh -c` script uses `$(NAME)` where `"$NAME"` is meant.
-///
-/// Only the common forms are recognized. Safety does not depend on this check, because a `$(NAME)` reference always
-/// expands to text without shell syntax.
-#[must_use]
-pub fn unsafe_shell_reference(hook: &Hook) -> Option<String> {
-    let name = referenced_names(script(hook.job.as_ref()?)?)
-        .find(|name| name.starts_with("BATON_") || name.starts_with("ORC_"))?;
-    Some(format!("the shell script uses $({name}), which would run the value as code; write \"${name}\" instead"))
-}
-
-/// Returns the script that a shell would run, as in `sh -c SCRIPT` or `bash -euo pipefail -c SCRIPT`, also after a
-/// wrapper such as `env` or `timeout 5`. The words after the script are only its arguments.
-fn script(job: &JobHook) -> Option<&str> {
-    let words = || job.command.iter().chain(&job.args).map(String::as_str);
-    let is_shell = |word: &str| matches!(word.rsplit('/').next(), Some("sh" | "bash" | "dash" | "ash" | "zsh" | "ksh"));
-    let shell = words().position(is_shell);
-    let mut words = words().skip(shell.map_or(0, |at| at.saturating_add(1)));
-    let mut has_script_flag = false;
-    loop {
-        let word = words.next()?;
-        let Some(flags) = word.strip_prefix('-') else { return has_script_flag.then_some(word) };
-        // No shell is named, so the program may be the image's entrypoint. Flags that a shell does not have, such as
-        // `-cluster`, show that it is not a shell.
-        if shell.is_none() && !flags.chars().all(|flag| "ceiloux".contains(flag)) {
-            return None;
-        }
-        if !flags.starts_with('-') {
-            has_script_flag |= flags.contains('c');
-            if flags.contains('o') {
-                words.next();
-            }
-        }
-    }
-}
-
-/// Returns the names of all `$(NAME)` references in `text`.
-fn referenced_names(text: &str) -> impl Iterator<Item = &str> {
-    text.split("$(").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0))
-}
-
 /// Reads the PodTemplate that the hook's `podTemplateName` names. Returns `None` if that field is not set.
 ///
 /// # Errors
 /// [`CallError`].
-pub async fn template(client: &Client, key: &ClusterKey, hook: &Hook) -> Result<Option<PodTemplateSpec>, CallError> {
+pub(crate) async fn template(
+    client: &Client,
+    key: &ClusterKey,
+    hook: &Hook,
+) -> Result<Option<PodTemplateSpec>, CallError> {
     let Some(name) = &hook.pod_template_name else { return Ok(None) };
     let api: Api<PodTemplate> = Api::namespaced(client.clone(), &key.namespace);
     call("read the PodTemplate", api.get(name)).await.map(|found| found.template)
@@ -160,15 +92,15 @@ impl HookInvocation<'_> {
 
     /// Builds the Job that runs `hook`. `event_vars` holds the event's variables. `template` is the pod that
     /// `podTemplateName` names.
-    #[must_use]
-    pub fn task(
+    pub(crate) fn build(
         &self,
         hook: &Hook,
-        event_vars: &[(&'static str, String)],
+        event_vars: &[(&str, String)],
         template: Option<PodTemplateSpec>,
     ) -> Task<'_> {
         let timeout_s = i64::try_from(hook.timeout.as_ms().div_ceil(1000)).unwrap_or(i64::MAX).max(1);
-        let gates = wanted(std::slice::from_ref(hook)).iter().any(|hook| hook.gates(self.run.on));
+        let gates = hook.failure_policy == FailurePolicy::Abort
+            && matches!(self.run.on, Event::PreFailover | Event::PreSwitchover);
         let runs = i64::from(hook.retries).saturating_add(1);
         let env: Vec<_> = event_vars.iter().map(|(name, value)| variable(name, literal(value))).collect();
         let mut work = work(hook, env, timeout_s, template);
@@ -200,13 +132,17 @@ impl HookInvocation<'_> {
 
 /// Escapes `$`. Kubernetes expands `$(NAME)` in environment values, and text from servers or users must not be able to
 /// refer to other variables.
-fn literal(value: &str) -> String {
+pub(super) fn literal(value: &str) -> String {
     value.replace('$', "$$")
 }
 
 fn work(hook: &Hook, mut env: Vec<EnvVar>, timeout_s: i64, template: Option<PodTemplateSpec>) -> Work {
     // The program times out shortly before Kubernetes kills it, so that it can report the reason.
-    env.push(variable("BATON_TIMEOUT_SECONDS", timeout_s.saturating_sub(1).max(1).to_string()));
+    // If silence is to pass, the pod must also have had time to start.
+    let passes = hook.when_unreachable == Some(FailurePolicy::Ignore);
+    let limit_s = if passes { timeout_s / 2 } else { timeout_s.saturating_sub(1) };
+    env.push(variable("BATON_TIMEOUT_SECONDS", limit_s.max(1).to_string()));
+    env.extend(passes.then(|| variable("BATON_IGNORE_UNREACHABLE", "true")));
     let program = |what: &str, env, volumes| {
         Work::Program(Program { args: vec!["hook".to_owned(), what.to_owned()], env, volumes, token: false })
     };
@@ -237,6 +173,7 @@ fn of_http(http: &HttpHook) -> Vec<EnvVar> {
         variable("BATON_HTTP_HEADERS", literal(&serde_json::json!(http.headers).to_string())),
     ];
     env.extend(http.body.as_ref().map(|body| variable("BATON_HTTP_BODY", literal(body))));
+    env.extend(http.expect.as_ref().map(|pattern| variable("BATON_HTTP_EXPECT", literal(pattern))));
     env.extend(http.secret_name.as_ref().map(|_| variable("BATON_HTTP_SECRET", SECRET)));
     env
 }
@@ -320,10 +257,6 @@ fn of_template(mut template: PodTemplateSpec, event_vars: &[EnvVar]) -> PodTempl
     }
     template
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{HookInvocation as Occasion, job_may_have_expired as outlived, unsafe_shell_reference as unsafe_line};
 
 #[cfg(test)]
 mod tests;

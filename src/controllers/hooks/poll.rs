@@ -1,38 +1,119 @@
-//! Creates the Job of one hook run and polls it for its outcome. Several runs are polled concurrently.
+//! Starts one hook run and polls it for its outcome. Several runs are polled concurrently.
 
 use std::{sync::Arc, time::Duration};
 
-use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::{HookContext, unrecorded::event_id};
+use super::{HookContext, NO_JOBS, dispatch::Dispatch, order::Position, unrecorded::event_id, variables::variables};
 use crate::{
     controllers::{
         failover::records::hooks::HookRunState,
-        hooks::job::{HookInvocation, job_may_have_expired, refusal, template},
+        hooks::job::{HookInvocation, job_may_have_expired, template},
         model::desired::Desired,
+        waiting,
     },
-    core::{
-        failover::{
-            hook::{self, Run, variables::VariableSource},
-            recovery::Recovery,
-        },
-        model::id::ServerAddr,
+    core::failover::{
+        hook::{self, Run},
+        recovery::Recovery,
     },
     engine::ports::Clock,
-    k8s::jobs::{
-        Jobs, Outcome,
-        diagnostics::{Log, PodResult},
+    k8s::{
+        deadline::CallError,
+        jobs::{
+            self, Jobs, Outcome, Task, Work,
+            diagnostics::{Log, PodResult, exit_code, pod_result},
+            pod::{Setup, text},
+        },
     },
+    v1alpha1::mysql_cluster::Hook,
 };
 
 /// Interval at which the pods of a non-blocking hook are queried.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Shortest time that a run still gets once a run for a later epoch waits for it. It covers Kubernetes' first retry.
+const GRACE_MIN: Duration = Duration::from_secs(20);
+pub(super) const GIVEN_UP: &str = "given up, because this hook had to run for a later change of the primary";
+const DELETED: &str = "the hook's Job was deleted before its result was read; the hook is not run again";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Real,
+    /// A test that calls the hook.
+    Test,
+    /// A test that does everything except the call.
+    DryRun,
+}
+
+/// The inputs of one poll of a hook run.
+pub(super) struct Call<'a> {
+    pub(super) context: &'a HookContext,
+    pub(super) desired: &'a Desired,
+    pub(super) hook: &'a Hook,
+    pub(super) setup: &'a Setup,
+    pub(super) invocation: HookInvocation<'a>,
+    pub(super) purpose: Purpose,
+    /// A run for a later epoch waits for this one.
+    pub(super) is_awaited: bool,
+    /// That run has waited long enough.
+    pub(super) must_end: bool,
+    recovery: &'a Recovery,
+    updated_at: Instant,
+}
+
+impl Call<'_> {
+    fn jobs(&self) -> Jobs {
+        Jobs::new(&self.context.shared.client, self.setup.clone())
+    }
+
+    /// Checks whether a recovery waits for the hook.
+    pub(super) fn is_blocking(&self) -> bool {
+        hook::gates(&self.desired.policy.hooks, self.invocation.run)
+    }
+
+    pub(super) fn retries(&self) -> u32 {
+        if self.purpose == Purpose::Real { self.hook.retries } else { 0 }
+    }
+
+    /// Returns the progress and the UID of the run's own Job, if that exists.
+    pub(super) async fn own_job(&self) -> Result<Option<(Outcome, String)>, CallError> {
+        self.jobs().find(&self.invocation.build(self.hook, &[], None)).await
+    }
+
+    pub(super) async fn task(&self) -> Result<Task<'_>, CallError> {
+        let pod = template(&self.context.shared.client, &self.context.key, self.hook).await?;
+        let variables = variables(self.context, self.desired, self.recovery, self.invocation.run, self.purpose);
+        let mut task = self.invocation.build(&Hook { retries: self.retries(), ..self.hook.clone() }, &variables, pod);
+        match &mut task.work {
+            _ if self.purpose != Purpose::DryRun => {}
+            Work::Program(program) => program.env.push(text("BATON_DRY_RUN", "true")),
+            work => {
+                let mut pod = jobs::template(self.setup, work);
+                waiting::pod::replace_command(self.setup, &mut pod, &["hook", "started"]);
+                *work = Work::Owners(Box::new(pod));
+            }
+        }
+        Ok(task)
+    }
+
+    pub(super) fn log_start(&self, job: &str, message: &'static str) {
+        let after_ms = u64::try_from(self.updated_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let (cluster, Run { hook, on }) = (&self.context.key, self.invocation.run);
+        tracing::info!(%cluster, recovery = self.recovery.record, hook, job, on = ?on, after_ms, "{message}");
+    }
+}
+
 /// State of one hook run.
 #[derive(Debug, Clone)]
 pub(super) struct RunState {
     pub(super) ran: HookRunState,
+    pub(super) purpose: Purpose,
+    /// The number of earlier runs for the same event, which a user has had repeated.
+    repetition: usize,
+    /// The attempts in waiting Jobs. `None` once the run has a Job of its own.
+    dispatch: Option<Dispatch>,
+    /// Time since which a run for a later epoch has waited for this one.
+    awaited_since: Option<Instant>,
     /// Time at which the pods were last queried. `pod_message` keeps the reason why they failed or do not start,
     /// because the pods may be gone by the time the Job fails.
     pods_polled_at: Instant,
@@ -45,8 +126,30 @@ pub(super) struct RunState {
 }
 
 impl RunState {
-    pub(super) fn new(ran: HookRunState) -> Self {
-        Self { ran, pods_polled_at: Instant::now(), pod_message: None, had_pod: false, refused: None, unread: None }
+    /// `is_new` is true if no earlier leader can have started the run.
+    pub(super) fn new(ran: HookRunState, purpose: Purpose, repetition: usize, is_new: bool) -> Self {
+        Self {
+            ran,
+            purpose,
+            repetition,
+            dispatch: Some(Dispatch::new(is_new)),
+            awaited_since: None,
+            pods_polled_at: Instant::now(),
+            pod_message: None,
+            had_pod: false,
+            refused: None,
+            unread: None,
+        }
+    }
+
+    /// Checks whether the run must be followed to its end, whatever the recovery does: it has started, or is a test.
+    pub(super) fn is_committed(&self) -> bool {
+        self.ran.job.is_some() || self.purpose != Purpose::Real
+    }
+
+    /// Checks whether the last poll has itself waited for the run's end.
+    pub(super) fn is_long_polled(&self) -> bool {
+        self.dispatch.as_ref().is_some_and(Dispatch::is_long_polled)
     }
 
     /// Returns whether the hook run succeeded, or `None` if it has not finished.
@@ -75,85 +178,115 @@ impl RunState {
         }
     }
 
-    /// Creates the hook run's Job if necessary, and updates the outcome. `updated_at` is the time at which the operator
+    /// Starts the hook run if necessary, and updates the outcome. `updated_at` is the time at which the operator
     /// learned of the hook's event, and is only logged.
-    pub(super) async fn poll(mut self, context: &HookContext, recovery: &Recovery, updated_at: Instant) -> Self {
-        (self.ran.job, self.ran.outcome) = self.find(context, recovery, updated_at).await;
+    pub(super) async fn poll(
+        mut self,
+        context: &HookContext,
+        recovery: &Recovery,
+        position: Position,
+        updated_at: Instant,
+    ) -> Self {
+        if position.waits && self.ran.job.is_none() {
+            return self;
+        }
+        let (desired, run) = (Arc::clone(&context.desired.borrow()), self.ran.run.clone());
+        let (hook, setup) = match runnable(context, &desired, &run.hook) {
+            Ok(found) => found,
+            Err(reason) => {
+                (self.ran.job, self.ran.outcome) = (None, Outcome::Failed(reason));
+                return self;
+            }
+        };
+        let (record, mark) = match (recovery.record.as_str(), &recovery.switchover) {
+            ("", Some(request)) => (request.name.as_str(), event_id(recovery)),
+            ("", None) => (context.key.name.as_str(), event_id(recovery)),
+            (record, _) => (record, format!("{}{}", recovery.epoch, "+".repeat(self.repetition))),
+        };
+        self.awaited_since = self.awaited_since.or(position.is_awaited.then(Instant::now));
+        let grace = Duration::from_millis(hook.timeout.as_ms()).max(GRACE_MIN);
+        let call = Call {
+            context,
+            desired: &desired,
+            recovery,
+            hook,
+            setup,
+            invocation: HookInvocation { key: &context.key, uid: &desired.uid, record, mark: &mark, run: &run },
+            purpose: self.purpose,
+            is_awaited: position.is_awaited,
+            must_end: self.awaited_since.is_some_and(|since| since.elapsed() >= grace),
+            updated_at,
+        };
+        self.advance(&call).await;
         self
     }
 
-    async fn find(
-        &mut self,
-        context: &HookContext,
-        recovery: &Recovery,
-        updated_at: Instant,
-    ) -> (Option<String>, Outcome) {
-        let (desired, run) = (Arc::clone(&context.desired.borrow()), self.ran.run.clone());
-        let Some(hook) = desired.hooks.iter().find(|hook| hook.name == run.hook) else {
-            return (None, Outcome::Failed("the hook was removed from spec.hooks".to_owned()));
-        };
-        if let Some(reason) = refusal(hook) {
-            return (None, Outcome::Failed(reason));
-        }
-        let Some(settings) = &context.shared.jobs else {
-            let reason =
-                "Jobs are disabled; set jobs.enabled in the Helm chart, or start the operator with --job-image";
-            return (None, Outcome::Failed(reason.to_owned()));
-        };
-        let (record, event_id) = match (recovery.record.as_str(), &recovery.switchover) {
-            ("", Some(request)) => (request.name.as_str(), event_id(recovery)),
-            ("", None) => (context.key.name.as_str(), event_id(recovery)),
-            (record, _) => (record, recovery.epoch.to_string()),
-        };
-        let occasion = HookInvocation { key: &context.key, uid: &desired.uid, record, mark: &event_id, run: &run };
-        let jobs = Jobs::new(&context.shared.client, settings.setup.clone());
-        // A hook runs at most once (I10). Do not create the Job if it is known to have existed, or if the event is so
+    /// Runs the hook in a waiting Job, or else in a Job of its own.
+    async fn advance(&mut self, call: &Call<'_>) {
+        // A hook runs at most once (I10). Do not start it if its Job is known to have existed, or if the event is so
         // old that the Job may have been deleted.
-        let existed = self.ran.job.is_some() || job_may_have_expired(recovery, run.on, context.shared.clock.wall_ms());
-        let create = async || {
-            let pod = template(&context.shared.client, &context.key, hook).await?;
-            let variables = variables(context, &desired, recovery, &run);
-            jobs.create(&occasion.task(hook, &variables, pod)).await
-        };
+        let now_ms = call.context.shared.clock.wall_ms();
+        let existed = self.ran.job == Some(call.invocation.job())
+            || self.repetition == 0 && job_may_have_expired(call.recovery, self.ran.run.on, now_ms);
+        if let Some(dispatch) = self.dispatch.as_mut().filter(|_| !existed)
+            && Box::pin(dispatch.poll(call, &mut self.ran)).await
+        {
+            return;
+        }
+        self.dispatch = None;
+        (self.ran.job, self.ran.outcome) = Box::pin(self.poll_own_job(call, existed)).await;
+        if call.must_end
+            && self.ended().is_none()
+            && let Err(error) = call.jobs().delete(&call.context.key.namespace, &call.invocation.job()).await
+        {
+            tracing::debug!(cluster = %call.context.key, hook = call.hook.name, %error, "failed to end the Job of a hook");
+        }
+    }
+
+    async fn poll_own_job(&mut self, call: &Call<'_>, existed: bool) -> (Option<String>, Outcome) {
+        let (jobs, name, key) = (call.jobs(), call.invocation.job(), &call.context.key);
         // Create the Job without reading it first. It almost never exists yet, and the read would add latency.
-        let created = if existed { Ok(false) } else { create().await };
-        let found = match created {
-            Ok(true) => {
-                log_start(context, recovery, &run, &occasion.job(), updated_at);
-                return (Some(occasion.job()), Outcome::Pending);
-            }
-            // Even if the creation failed now, an earlier leader may have created the Job.
-            created => match jobs.find(&occasion.task(hook, &[], None)).await {
-                Ok(Some((outcome, uid))) => Ok((outcome, Some(uid))),
-                Ok(None) if existed => Ok((
-                    Outcome::Failed(
-                        "the hook's Job was deleted before its result was read; the hook is not run again".to_owned(),
-                    ),
-                    None,
-                )),
-                Ok(None) => created.map(|_| (Outcome::Pending, None)),
-                Err(error) => Err(error),
-            },
-        };
+        let created = if existed { Ok(false) } else { async { jobs.create(&call.task().await?).await }.await };
+        if matches!(created, Ok(true)) {
+            call.log_start(&name, "created the Job of a hook");
+            return (Some(name), Outcome::Pending);
+        }
+        // Even if the creation failed now, an earlier leader may have created the Job.
+        let found = call.own_job().await.and_then(|found| match found {
+            Some((outcome, uid)) => Ok((outcome, Some(uid))),
+            None if existed => Ok((Outcome::Failed(if call.must_end { GIVEN_UP } else { DELETED }.to_owned()), None)),
+            None => created.map(|_| (Outcome::Pending, None)),
+        });
         match found {
-            Ok((outcome, uid)) => {
-                let blocking = hook::gates(&desired.policy.hooks, &run);
-                let redacted =
-                    |pods: PodResult| PodResult { said: pods.said.map(|said| desired.connect.redact(&said)), ..pods };
-                let pods =
-                    async { Some(jobs.pod_result(&context.key.namespace, uid.as_deref()?).await?.map(redacted)) };
-                (Some(occasion.job()), self.refine(outcome, blocking, pods).await)
-            }
-            Err(error) if error.is_refusal() => (None, Outcome::Failed(error.to_string())),
+            Ok((outcome, uid)) => (Some(name), self.read_pod(call, outcome, uid.as_deref()).await),
+            Err(error) if error.is_refusal() => (None, Outcome::Failed(jobs::explain(&error))),
             Err(error) => {
-                tracing::warn!(cluster = %context.key, recovery = recovery.record, hook = run.hook, %error, "failed to create or read the Job of a hook; retrying");
+                tracing::warn!(cluster = %key, recovery = call.recovery.record, hook = call.hook.name, %error, "failed to create or read the Job of a hook; retrying");
                 (self.ran.job.clone(), Outcome::Pending)
             }
         }
     }
 
+    /// Returns the outcome of the Job `uid` as its newest pod shows it.
+    async fn read_pod(&mut self, call: &Call<'_>, outcome: Outcome, uid: Option<&str>) -> Outcome {
+        let mut code = None;
+        let redacted = |it: PodResult| PodResult { said: it.said.map(|said| call.desired.connect.redact(&said)), ..it };
+        let pods = async {
+            let pod = call.jobs().newest_pod(&call.context.key.namespace, uid?).await?;
+            code = pod.as_ref().ok().and_then(exit_code);
+            Some(pod.map(|pod| redacted(pod_result(&pod))))
+        };
+        let outcome = self.refine(outcome, call.is_blocking(), pods).await;
+        // A sidecar can keep the pod, and so the Job, from ever failing. The Job explains a kill by a signal better.
+        match (code.filter(|_| ended(&outcome).is_none() && call.retries() == 0), &self.pod_message) {
+            (Some(1..128), Some(message)) => Outcome::Failed(without_prefix(message).to_owned()),
+            (Some(code @ 1..128), None) => Outcome::Failed(format!("the command ended with exit code {code}")),
+            _ => outcome,
+        }
+    }
+
     /// Refines the Job's outcome with the state of its pods, which finish about a second before the Job reports it.
-    /// `blocking` is true for a blocking hook, whose pods are queried on every poll while it runs.
+    /// The pods of a blocking hook are queried on every poll while it runs.
     async fn refine(
         &mut self,
         outcome: Outcome,
@@ -187,49 +320,32 @@ impl RunState {
     }
 }
 
-fn log_start(context: &HookContext, recovery: &Recovery, run: &Run, job: &str, updated_at: Instant) {
-    let (cluster, after_ms) = (&context.key, u64::try_from(updated_at.elapsed().as_millis()).unwrap_or(u64::MAX));
-    let (record, Run { hook, on }) = (&recovery.record, run);
-    tracing::info!(%cluster, recovery = record, hook, job, on = ?on, after_ms, "created the Job of a hook");
+/// Returns a hook and the settings of Jobs, or the reason why it must not run.
+fn runnable<'a>(context: &'a HookContext, desired: &'a Desired, name: &str) -> Result<(&'a Hook, &'a Setup), String> {
+    let hook = desired.hook(name).ok_or("the hook was removed from spec.hooks")?;
+    match desired.policy.hooks.iter().find(|hook| hook.name == name).and_then(|hook| hook.never.clone()) {
+        Some(reason) => Err(reason),
+        None => Ok((hook, &context.shared.jobs.as_ref().ok_or(NO_JOBS)?.setup)),
+    }
 }
 
 /// Combines the pods' message with the Job's failure reason. "Backoff limit" is omitted, because it only means that the
 /// pods failed.
 fn combine(message: &str, reason: &str) -> String {
-    let message = message.trim_start_matches("error: ");
+    let message = without_prefix(message);
     if reason.contains("backoff limit") { message.to_owned() } else { format!("{message} ({reason})") }
 }
 
-fn ended(outcome: &Outcome) -> Option<bool> {
+pub(super) fn without_prefix(message: &str) -> &str {
+    message.trim_start_matches("error: ")
+}
+
+pub(super) fn ended(outcome: &Outcome) -> Option<bool> {
     match outcome {
         Outcome::Pending | Outcome::Running => None,
         Outcome::Succeeded => Some(true),
         Outcome::Failed(_) => Some(false),
     }
-}
-
-/// Returns the variables for one hook run, from the current state of the cluster.
-fn variables(context: &HookContext, desired: &Desired, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
-    let view = context.view.borrow();
-    let view = view.as_ref();
-    let servers = || view.iter().flat_map(|view| &view.servers);
-    let replicas = servers().filter(|server| server.source.as_ref() == Some(&recovery.old_primary));
-    let replicas: Vec<ServerAddr> = replicas.map(|server| server.addr.clone()).collect();
-    let new = recovery.new_primary.as_ref().or(recovery.candidate.as_ref());
-    let successor = servers().find(|server| Some(&server.addr) == new).and_then(|server| server.alias.clone());
-    let queried = view.and_then(|view| view.domain.as_deref());
-    let about = VariableSource {
-        namespace: &context.key.namespace,
-        cluster: &context.key.name,
-        domain: desired.domain.as_deref().or(queried).unwrap_or_default(),
-        policy: &desired.policy,
-        operator: &context.shared.identity,
-        replicas: &replicas,
-        successor: successor.as_deref().unwrap_or_default(),
-        requested_by: recovery.switchover.as_ref().map_or("", |request| &request.requested_by),
-        time: &Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-    };
-    hook::variables::variables(&about, recovery, run)
 }
 
 #[cfg(test)]
@@ -252,7 +368,7 @@ mod tests {
             (late(), pod(Some("no such host")), "no such host (too late)"),
         ] {
             let run = Run { hook: "ask".to_owned(), on: hook::Event::PreFailover };
-            let mut state = RunState::new(HookRunState::fresh(run));
+            let mut state = RunState::new(HookRunState::fresh(run), Purpose::Real, 0, true);
             state.refine(job.clone(), true, ready(pod.clone())).await;
             let refused = ready(Some(Err("exceeded quota".to_owned())));
             let outcome = state.refine(late(), true, refused).await;

@@ -14,13 +14,15 @@ use tokio::{
 
 use super::{
     HookContext, REPORT_MARGIN, TIMED_OUT,
-    poll::{POLL_INTERVAL, RunState},
+    order::Order,
+    outage::UNRESOLVED_AFTER,
+    poll::{POLL_INTERVAL, Purpose, RunState},
 };
 use crate::{
     controllers::failover::records::hooks::HookRunState,
     core::failover::{
         hook::{self, Run},
-        recovery::Recovery,
+        recovery::{Phase, Recovery, blocked_reason},
     },
     engine::ports::JournalError,
     k8s::jobs::Outcome,
@@ -33,6 +35,7 @@ const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// State of the hook task of one recovery.
 pub(super) struct HookRunner {
     context: Arc<HookContext>,
+    order: Order,
     updates: watch::Receiver<Recovery>,
     outcomes: watch::Sender<Vec<Outcome>>,
     runs: Vec<RunState>,
@@ -44,19 +47,23 @@ pub(super) struct HookRunner {
     created_at: Instant,
     /// Time at which this task first ran as the leader. The timeout of blocking hooks counts from here.
     begun: Option<Instant>,
+    /// Time since which the recovery has waited for a server or a user.
+    blocked_since: Option<Instant>,
 }
 
 impl HookRunner {
     pub(super) fn new(
         context: Arc<HookContext>,
+        order: Order,
         updates: watch::Receiver<Recovery>,
         outcomes: watch::Sender<Vec<Outcome>>,
-        runs: Vec<HookRunState>,
+        runs: Vec<RunState>,
     ) -> Self {
         let now = Instant::now();
-        let runs = runs.into_iter().map(RunState::new).collect();
         Self {
             context,
+            order,
+            blocked_since: None,
             updates,
             outcomes,
             runs,
@@ -71,10 +78,12 @@ impl HookRunner {
     pub(super) async fn run(mut self) {
         // Each hook run has its own poll and its own pause. A slow poll of one Job therefore delays neither the
         // creation of other Jobs nor the detection that they have finished.
-        let mut polls = FuturesUnordered::new();
+        let mut polls = FuturesUnordered::<BoxFuture<'static, (usize, RunState)>>::new();
         let mut pauses = FuturesUnordered::<BoxFuture<'static, usize>>::new();
         loop {
             let recovery = Arc::new(self.updates.borrow_and_update().clone());
+            let is_blocked = blocked_reason(&recovery.message).is_some() && !recovery.phase.promoted();
+            self.blocked_since = is_blocked.then(|| self.blocked_since.unwrap_or_else(Instant::now));
             if self.context.shared.leads() {
                 self.begun.get_or_insert_with(Instant::now);
                 polls.extend(self.polls(&recovery));
@@ -89,8 +98,10 @@ impl HookRunner {
                     Err(_) => return,
                 },
                 Some((index, state)) = polls.next() => {
+                    let is_long_polled = state.is_long_polled();
                     self.store(&recovery, index, state);
-                    pauses.push(sleep(self.pause()).map(move |()| index).boxed());
+                    let pause = if is_long_polled { Duration::ZERO } else { self.pause() };
+                    pauses.push(sleep(pause).map(move |()| index).boxed());
                 }
                 Some(index) = pauses.next() => {
                     self.polling.remove(&index);
@@ -131,7 +142,8 @@ impl HookRunner {
         let configured = self.context.desired.borrow().policy.hooks.clone();
         let (runs, done) = self.ends();
         let required = |index: &usize| {
-            hook::happened(recovery, runs[*index].on) && !hook::is_canceled(&configured, &runs, &done, *index)
+            self.runs[*index].is_committed()
+                || hook::happened(recovery, runs[*index].on) && !hook::is_canceled(&configured, &runs, &done, *index)
         };
         let required: Vec<_> = (0..runs.len()).filter(required).collect();
         let all = required.iter().all(|index| done[*index].is_some());
@@ -162,14 +174,19 @@ impl HookRunner {
     fn polls(&mut self, recovery: &Arc<Recovery>) -> Vec<BoxFuture<'static, (usize, RunState)>> {
         let configured = self.context.desired.borrow().policy.hooks.clone();
         let (all, done) = self.ends();
-        let polling = &mut self.polling;
+        // A recovery that stays blocked is unsuccessful so far, and may never end by itself.
+        let given_up = self.blocked_since.filter(|since| since.elapsed() >= UNRESOLVED_AFTER);
+        let given_up = given_up.map(|_| Recovery { phase: Phase::Failed, ..Recovery::clone(recovery) });
+        let (polling, progress) = (&mut self.polling, given_up.as_ref().unwrap_or(recovery));
         let due = |(index, state): &(usize, &RunState)| {
-            state.ended().is_none() && hook::due(recovery, &configured, &all, &done, *index) && polling.insert(*index)
+            let is_due = state.is_committed() || hook::due(progress, &configured, &all, &done, *index);
+            state.ended().is_none() && is_due && polling.insert(*index)
         };
         let poll = |(index, state): (usize, &RunState)| {
             let (context, recovery) = (Arc::clone(&self.context), Arc::clone(recovery));
             let (state, updated_at) = (state.clone(), self.updated_at);
-            async move { (index, state.poll(&context, &recovery, updated_at).await) }.boxed()
+            let position = self.order.position(&configured, &recovery, &state.ran.run);
+            async move { (index, state.poll(&context, &recovery, position, updated_at).await) }.boxed()
         };
         self.runs.iter().enumerate().filter(due).map(poll).collect()
     }
@@ -179,7 +196,7 @@ impl HookRunner {
         if state.ended().is_none() && self.timed_out(recovery, &state.ran.run) {
             state.fail(TIMED_OUT);
         }
-        if state.ended().is_some() {
+        if state.ended().is_some() && state.purpose == Purpose::Real {
             self.report(recovery, &state.ran);
         }
         if let Some(before) = self.runs.get_mut(index) {

@@ -69,6 +69,7 @@ impl Fixture {
             key,
             desired: watch::channel(Arc::new(desired)).1,
             view: view_receiver,
+            checks: Mutex::default(),
         };
         Self { server, hooks: Hooks::new(context), elector, view }
     }
@@ -310,4 +311,56 @@ async fn refused_switchover_runs_the_unsuccessful_failover_hook() {
         (&json!(job), &json!("ticket 42 for [redacted]")),
         "the hook's output is stored with the password redacted"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_container_decides_beside_a_sidecar_that_never_ends() {
+    for (code, expected) in [(0, Ok(())), (3, Err("vetoed by hook ask: said".to_owned()))] {
+        let (server, hooks) = Fixture::new().await.lead();
+        let pending = failover(&[Event::PreFailover]);
+        hooks.recorded(&pending);
+        let job = wait_for_calls(&server, Verb::Create, 1).await;
+        end_pod(&server, &job, &uid(&server, &job), "said");
+        let mut pod = server.object("pods", "default", &format!("{job}-1")).unwrap();
+        pod["spec"] = json!({ "containers": [{ "name": "istio-proxy" }, { "name": "hook" }] });
+        pod["status"]["phase"] = json!("Running");
+        pod["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] = json!(code);
+        server.put("pods", &pod);
+        assert_eq!(hooks.await_pre_failover(&pending).await, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn veto_in_a_namespace_without_jobs_is_known_in_advance() {
+    let (server, hooks) = Fixture::new().await.lead();
+    server.set_faults(|call| (call.resource == "jobs").then_some(Fault::Refuse(403)));
+    hooks.start_checks();
+    assert_eq!(hooks.checked(), None, "no result before the first check");
+    sleep(Duration::from_secs(1)).await;
+    assert!(hooks.checked().unwrap()[0].never.as_ref().unwrap().starts_with("failed to create the Job"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn earlier_run_that_does_not_end_is_given_up_before_the_next_starts() {
+    let (server, hooks) = Fixture::with_timeout("30s").await.lead();
+    let first = Recovery { phase: Phase::Writable, ..failover(&[Event::PostPrimaryFailover]) };
+    let outcomes = hooks.follow(&first.record, &first, None);
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
+    hooks.recorded(&Recovery { record: "next".to_owned(), epoch: first.epoch.next(), ..first });
+    sleep(Duration::from_secs(29)).await;
+    assert_eq!(wait_for_calls(&server, Verb::Create, 1).await, job);
+    assert_eq!(wait_for_calls(&server, Verb::Delete, 1).await, job);
+    assert_ne!(wait_for_calls(&server, Verb::Create, 2).await, job);
+    assert_eq!(*outcomes.borrow(), [Outcome::Failed(poll::GIVEN_UP.to_owned())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failover_that_stays_blocked_sends_its_reason() {
+    let (server, hooks) = Fixture::new().await.lead();
+    let message = "blocked: too few replicas".to_owned();
+    hooks.recorded(&Recovery { phase: Phase::Fencing, message, ..failover(&[Event::PostUnsuccessfulFailover]) });
+    sleep(Duration::from_secs(9)).await;
+    assert!(server.calls().iter().all(|call| call.resource != "jobs"));
+    let job = wait_for_calls(&server, Verb::Create, 1).await;
+    assert!(server.object("jobs", "default", &job).unwrap().to_string().contains("too few replicas"));
 }

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use super::Hooks;
+use super::{Hooks, poll::Purpose};
 use crate::{
     controllers::{failover::switchovers, model::resources::Objects},
     core::{
         failover::{
-            hook::{self, Event},
+            hook::{self, Event, HookSpec, Run},
             recovery::{Cause, FailedRole, Phase, Recovery, RecoveryKind, SWITCHOVER, Switchover},
             request::Request,
             switchover::{Check, Checked},
@@ -58,6 +58,22 @@ impl Hooks {
         followed
     }
 
+    /// Runs the tests of `kubectl baton hooks test`: each hook once, for its first event. Returns the names of the tasks.
+    pub(super) fn tested(&self, objects: &Objects) -> BTreeSet<String> {
+        let primary = self.context.view.borrow().as_ref().and_then(|view| view.primary.clone());
+        let tests = switchovers::awaiting_hook_tests(&objects.switchovers, &self.context.key.name, Timestamp::now());
+        let start = |(request, target, called): (Request, Option<ServerAddr>, &str)| {
+            let mut test = self.switchover(&request, primary.as_ref()?, target.as_ref(), Event::PreSwitchover);
+            let first = |hook: &HookSpec| Some(Run { hook: hook.name.clone(), on: *hook.on.first()? });
+            test.hooks = self.desired().policy.hooks.iter().filter_map(first).collect();
+            let purpose =
+                |run: &Run| if called.split(',').any(|it| it == run.hook) { Purpose::Test } else { Purpose::DryRun };
+            self.follow_as(&request.uid, &test, None, purpose);
+            Some(request.uid)
+        };
+        tests.filter_map(start).collect()
+    }
+
     fn switchover(&self, request: &Request, from: &ServerAddr, to: Option<&ServerAddr>, on: Event) -> Recovery {
         let cause = Cause { analysis: SWITCHOVER.to_owned(), server: from.clone(), reason: request.reason.clone() };
         let switchover = Switchover {
@@ -69,7 +85,7 @@ impl Hooks {
         Recovery { candidate: to.cloned(), switchover: Some(switchover), ..self.unrecorded(cause, on) }
     }
 
-    fn unrecorded(&self, cause: Cause, on: Event) -> Recovery {
+    pub(super) fn unrecorded(&self, cause: Cause, on: Event) -> Recovery {
         let desired = self.context.desired.borrow();
         let hooks = hook::runs(&desired.policy.hooks, |event| event == on);
         Recovery { hooks, ..Recovery::intent(FailedRole::Primary, desired.epoch, &self.context.shared.identity, cause) }
@@ -97,7 +113,9 @@ impl Hooks {
 
     fn detected(&self, blocked: &AnalysisView) -> String {
         let cause = Cause { analysis: blocked.code.clone(), server: blocked.server.clone(), reason: String::new() };
-        let recovery = self.unrecorded(cause, Event::OnFailureDetection);
+        let message =
+            self.context.view.borrow().as_ref().map(|view| view.readiness.message.clone()).unwrap_or_default();
+        let recovery = Recovery { message, ..self.unrecorded(cause, Event::OnFailureDetection) };
         let name = event_id(&recovery);
         if !recovery.hooks.is_empty() {
             self.follow(&name, &recovery, None);
@@ -107,7 +125,7 @@ impl Hooks {
 
     /// Drops the hook task of a failure that has ended, so that a standby does not start its hooks after becoming the
     /// leader. The current leader keeps the task, to track running hooks to their end.
-    fn forget(&self, name: &str) {
+    pub(super) fn forget(&self, name: &str) {
         if !self.context.shared.leads() {
             self.lock().remove(name);
         }
@@ -119,6 +137,9 @@ impl Hooks {
 pub(super) fn event_id(recovery: &Recovery) -> String {
     match &recovery.switchover {
         Some(request) => request.uid.clone(),
+        None if let Some(began_ms) = recovery.began_ms => {
+            format!("{}/{}/{began_ms}", recovery.epoch, recovery.cause.server)
+        }
         // Omit the analysis code, so that all the codes for a dead server count as one failure. Only `StalledPrimary`
         // is a separate failure.
         None => {

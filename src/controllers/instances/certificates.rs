@@ -5,17 +5,13 @@
 //! update mounted Secrets at different times.
 
 use std::{
-    collections::BTreeMap,
     fs,
     sync::{Arc, LazyLock},
 };
 
-use jiff::{SignedDuration, Timestamp, tz::TimeZone};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-};
 use rustls::{
     RootCertStore,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},
@@ -26,36 +22,31 @@ use serde_json::json;
 use x509_cert::der::Decode;
 
 use super::{
-    manager::Managers,
     secrets::{self, Content},
     spec::Cluster,
     steps::Failure,
 };
 use crate::{
-    controllers::model::digest,
-    core::instances::{
-        cause::{Cause, Problem},
-        protocol::TLS_NAME,
+    controllers::{
+        control::{
+            Managers,
+            issuer::{self, CA, CERTIFICATE, Error, KEY, new_identity},
+        },
+        model::digest,
     },
+    core::instances::cause::{Cause, Problem},
     k8s::deadline::call,
     v1alpha1::mysql_cluster::instances::names,
 };
 
-const CA: &str = "ca.crt";
-const CA_KEY: &str = "ca.key";
-const CERTIFICATE: &str = "tls.crt";
-const KEY: &str = "tls.key";
 const SERVER_DAYS: i64 = 90;
 const RENEW_DAYS: i64 = 30;
-const CA_DAYS: i64 = 20 * 365;
 /// Time within which every kubelet has updated a mounted Secret, in seconds.
 const SPREAD_S: i64 = 120;
 
 /// The DNS domain of the Kubernetes cluster.
 static CLUSTER_DOMAIN: LazyLock<String> =
     LazyLock::new(|| cluster_domain(&fs::read_to_string("/etc/resolv.conf").unwrap_or_default()).to_owned());
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// Returns the TLS identity with which the operator calls the cluster's instance managers. Creates it on first use.
 pub(super) async fn managers(api: &Api<Secret>, cluster: &Cluster) -> Result<Managers, Failure> {
@@ -72,12 +63,6 @@ pub(super) async fn managers(api: &Api<Secret>, cluster: &Cluster) -> Result<Man
     let unusable =
         |error| Problem::new(Cause::InvalidCertificate, format!("Secret {name} is unusable ({error}); delete it"));
     Ok(Managers::new(ca, certificate, key).map_err(unusable)?)
-}
-
-/// Creates the content of a TLS Secret with which the operator and a pod authenticate each other. The CA's key is
-/// discarded, so that no other certificate is ever accepted.
-pub(crate) fn new_identity() -> Result<BTreeMap<String, String>, Error> {
-    Ok(issue(&new_ca()?, vec![TLS_NAME.to_owned()], CA_DAYS, true)?.data)
 }
 
 /// Brings the servers' certificate up to date, and returns the content of its Secret.
@@ -171,46 +156,6 @@ fn host_names(cluster: &Cluster) -> Vec<String> {
     [format!("{all}.{cluster_domain}"), all].into_iter().chain(of_services).chain(domain).collect()
 }
 
-fn params(name: &str, hosts: Vec<String>, days: i64) -> Result<CertificateParams, Error> {
-    let date = |days: i64| -> Result<_, Error> {
-        let date = (Timestamp::now() + SignedDuration::from_hours(24 * days)).to_zoned(TimeZone::UTC).date();
-        Ok(rcgen::date_time_ymd(date.year().into(), u8::try_from(date.month())?, u8::try_from(date.day())?))
-    };
-    let mut params = CertificateParams::new(hosts)?;
-    params.distinguished_name.push(DnType::CommonName, name);
-    (params.not_before, params.not_after) = (date(-1)?, date(days)?);
-    Ok(params)
-}
-
-/// Returns the parameters of the CA with this key. Its name is derived from the key, so that two CAs never share one.
-fn ca_params(key_pem: &str) -> Result<CertificateParams, Error> {
-    let mut params = params(&format!("Baton CA {}", digest(&json!(key_pem))), Vec::new(), CA_DAYS)?;
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    Ok(params)
-}
-
-fn new_ca() -> Result<Content, Error> {
-    let (key, mut content) = (KeyPair::generate()?, Content::default());
-    content.set(CA_KEY, key.serialize_pem());
-    content.set(CA, ca_params(content.get(CA_KEY))?.self_signed(&key)?.pem());
-    Ok(content)
-}
-
-fn issue(ca: &Content, hosts: Vec<String>, days: i64, client: bool) -> Result<Content, Error> {
-    let issuer = Issuer::new(ca_params(ca.get(CA_KEY))?, KeyPair::from_pem(ca.get(CA_KEY))?);
-    let (key, mut params) = (KeyPair::generate()?, params("Baton instance", hosts, days)?);
-    params.use_authority_key_identifier_extension = true;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    params.extended_key_usages.extend(client.then_some(ExtendedKeyUsagePurpose::ClientAuth));
-    let mut content = Content::default();
-    content.set(CA, ca.get(CA));
-    content.set(CERTIFICATE, params.signed_by(&key, &issuer)?.pem());
-    content.set(KEY, key.serialize_pem());
-    Ok(content)
-}
-
 /// Checks a certificate as the operator's connections would.
 fn verify(content: &Content, host: &str) -> Result<(), Error> {
     if let Some(key) = [CA, CERTIFICATE, KEY].into_iter().find(|key| content.get(key).is_empty()) {
@@ -242,6 +187,14 @@ pub(super) fn expiry_s(content: &Content) -> Option<i64> {
 
 fn failed(error: &Error) -> Problem {
     Problem::new(Cause::InvalidCertificate, format!("failed to issue a certificate: {error}"))
+}
+
+fn new_ca() -> Result<Content, Error> {
+    Ok(Content { data: issuer::new_ca()?, ..Content::default() })
+}
+
+fn issue(ca: &Content, hosts: Vec<String>, days: i64, client: bool) -> Result<Content, Error> {
+    Ok(Content { data: issuer::issue(&ca.data, hosts, days, client)?, ..Content::default() })
 }
 
 #[cfg(test)]

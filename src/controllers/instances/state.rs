@@ -7,13 +7,13 @@ use jiff::Timestamp;
 
 use super::{
     engine_view::EngineView,
-    manager::Managers,
     observe::Observed,
     pod,
     spec::{self, Cluster},
     standby, status, switchover,
 };
 use crate::{
+    controllers::control::Managers,
     core::instances::{
         cause::{Cause, Problem},
         protocol::Report,

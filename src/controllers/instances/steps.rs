@@ -18,9 +18,7 @@ use serde_json::{Value, json};
 use super::{
     InstanceSettings,
     accounts::Generated,
-    admission, architecture, init_sql,
-    manager::Managers,
-    objects,
+    admission, architecture, init_sql, objects,
     observe::{Found, Observed},
     pod::PodBuilder,
     retained,
@@ -30,6 +28,7 @@ use super::{
 };
 use crate::{
     controllers::{
+        control::Managers,
         model::{self, resources::ClusterResources},
         shared::Shared,
     },

@@ -8,9 +8,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{accounts::Generated, certificates, manager::Managers, members, objects, spec::Cluster, steps::Failure};
+use super::{accounts::Generated, certificates, members, objects, spec::Cluster, steps::Failure};
 use crate::{
-    controllers::routing::services::leftover,
+    controllers::{control::Managers, routing::services::leftover},
     core::instances::{
         cause::{Cause, Problem},
         plan::Step,

@@ -9,8 +9,9 @@ use super::{
     Problem,
     connect::Connect,
     exports::ExportSettings,
-    routes::{ExternalRoutes, ServiceConfig},
+    routes::{ExternalRoutes, HookSettings, ServiceConfig},
 };
+pub(crate) use crate::compat::controllers::ReleasedHook;
 use crate::{
     core::{
         maintain::rebuild::Rebuild,
@@ -39,8 +40,8 @@ pub struct Desired {
     pub policy: Policy,
     /// Connection settings.
     pub connect: Connect,
-    /// `spec.hooks`.
-    pub hooks: Vec<wire::Hook>,
+    /// `spec.hooks`, without the fields that the released struct lacks.
+    pub hooks: Vec<ReleasedHook>,
     /// The Service that points to the primary.
     pub routing: Option<ServiceConfig>,
     /// All other routes: DNS, proxies, Consul keys and the replica Service.
@@ -73,4 +74,14 @@ pub struct Desired {
     pub invalid_name: Option<String>,
     /// Problem that keeps the instances from matching the spec.
     pub instances_problem: Option<Problem>,
+}
+
+impl Desired {
+    pub(crate) fn hook_settings(&self) -> &HookSettings {
+        &self.routes.hooks
+    }
+
+    pub(crate) fn hook(&self, name: &str) -> Option<&wire::Hook> {
+        self.hook_settings().list.iter().find(|hook| hook.name == name)
+    }
 }

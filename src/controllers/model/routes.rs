@@ -1,8 +1,11 @@
 //! The routes that a cluster's spec requests: Services, a DNS name, proxies and Consul keys.
 
-use crate::v1alpha1::{
-    MysqlClusterSpec,
-    mysql_cluster::{Consul, HaProxy, ProxySql, instances::names, proxy::ProxySettings},
+use crate::{
+    core::fleet::object_name,
+    v1alpha1::{
+        MysqlCluster, MysqlClusterSpec,
+        mysql_cluster::{Consul, HaProxy, ProxySql, instances::names, proxy::ProxySettings},
+    },
 };
 
 /// Role of the servers to which a Service points.
@@ -101,7 +104,27 @@ pub struct ExternalRoutes {
     /// Whether the status has the condition of that proxy, whose objects may therefore exist.
     #[doc(hidden)]
     pub has_proxy_status: bool,
+    /// Further DNS names of the primary.
+    #[doc(hidden)]
+    pub other_dns: Vec<DnsRoute>,
+    /// The last result of `queries.domain`, if a DNS route may depend on it.
+    #[doc(hidden)]
+    pub queried_domain: Option<String>,
+    /// The hooks, which the released `Desired` has no field for. Read them with `Desired::hook_settings`.
+    #[doc(hidden)]
+    pub hooks: HookSettings,
 }
+
+/// `spec.hooks`, and `spec.variables` by the names that hooks see.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct HookSettings {
+    pub(crate) list: Vec<crate::v1alpha1::mysql_cluster::Hook>,
+    pub(crate) variables: std::collections::BTreeMap<String, String>,
+}
+
+// A hook has no floating-point field.
+impl Eq for HookSettings {}
 
 /// Baton's own proxy in front of the primary.
 #[doc(hidden)]
@@ -127,10 +150,28 @@ impl ProxyRoute {
 }
 
 impl ExternalRoutes {
+    /// Returns the routes of a cluster. Without `spec.domain`, the last result of `queries.domain` takes its place.
+    pub(crate) fn of(cluster: &MysqlCluster) -> Self {
+        let name = cluster.metadata.name.as_deref().unwrap_or_default();
+        match queried_domain(cluster) {
+            None => external_routes(name, &cluster.spec),
+            domain => {
+                let mut spec = cluster.spec.clone();
+                spec.domain.clone_from(&domain);
+                let routes = external_routes(name, &spec);
+                Self { queried_domain: domain.filter(|_| routes.dns.is_some()), ..routes }
+            }
+        }
+    }
+
+    pub(crate) fn dns_names(&self) -> impl Iterator<Item = &DnsRoute> {
+        self.dns.iter().chain(&self.other_dns)
+    }
+
     /// Returns a short description of each route that points to the primary, for messages.
     #[must_use]
     pub fn writers(&self) -> Vec<String> {
-        let names = self.dns.iter().map(|dns| format!("DNS name {}", dns.name));
+        let names = self.dns_names().map(|dns| format!("DNS name {}", dns.name));
         let proxies = self.proxies.iter().map(|proxy| &proxy.name);
         let proxies =
             proxies.chain(self.hostgroups.iter().map(|config| &config.name)).map(|name| format!("proxy {name}"));
@@ -154,6 +195,8 @@ pub(crate) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> Externa
         ttl_s: u32::try_from(zone.ttl.as_ms().div_ceil(1000)).unwrap_or(u32::MAX),
         secret: zone.tsig_secret_name,
     });
+    let other = |name: &String| Some(DnsRoute { name: name.clone(), ..dns.clone()? });
+    let other_dns = spec.other_domains.iter().filter_map(other).collect();
     let proxies = routing.proxies.iter().filter_map(|proxy| {
         let HaProxy { address, server } = proxy.haproxy.clone()?;
         let server = server.unwrap_or_else(|| format!("{cluster}/primary"));
@@ -172,9 +215,25 @@ pub(crate) fn external_routes(cluster: &str, spec: &MysqlClusterSpec) -> Externa
         services.into_iter().filter_map(|(name, options)| Some((name?, options.unwrap_or_default()))).collect();
     let readers =
         routing.replica_service.map(|service| ServiceConfig { service, port: spec.port, part: ServiceRole::Replica });
-    let keys = routing.consul.iter().flat_map(|consul| keys(cluster, consul)).collect();
+    let keys = routing.consul.iter().flat_map(|consul| {
+        let alias = alias(cluster, spec).filter(|_| consul.key.is_none());
+        [cluster].into_iter().chain(alias).flat_map(|name| keys(name, consul))
+    });
+    let keys = keys.collect();
     let (proxies, hostgroups, proxy) = (proxies.collect(), hostgroups.collect(), ProxyRoute::of(cluster, spec));
-    ExternalRoutes { dns, proxies, hostgroups, keys, readers, options, proxy, has_proxy_status: false }
+    ExternalRoutes { dns, other_dns, proxies, hostgroups, keys, readers, options, proxy, ..ExternalRoutes::default() }
+}
+
+/// Returns the domain that a query has supplied in place of `spec.domain`.
+pub(crate) fn queried_domain(cluster: &MysqlCluster) -> Option<String> {
+    let is_queried = cluster.spec.domain.is_none() && cluster.spec.queries.as_ref()?.domain.is_some();
+    cluster.status.as_ref()?.domain.clone().filter(|_| is_queried)
+}
+
+/// Returns the cluster name if the object's name had to be respelled from it, as `pay-15967` from `Pay_15967`. Readers
+/// of orchestrator's Consul keys expect the original.
+fn alias<'a>(object: &str, spec: &'a MysqlClusterSpec) -> Option<&'a str> {
+    spec.cluster_name.as_deref().filter(|name| *name != object && object_name(name).as_deref() == Some(object))
 }
 
 fn keys(cluster: &str, consul: &Consul) -> Vec<ConsulRoute> {

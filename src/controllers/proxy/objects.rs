@@ -24,7 +24,8 @@ use serde_json::{Value, json};
 use super::DRAIN_MAX;
 use crate::{
     controllers::{
-        instances::{InstanceSettings, certificates, containers, manager::Managers},
+        control::{Managers, issuer::new_identity},
+        instances::{InstanceSettings, containers},
         model::{Problem, digest},
         shared::Shared,
     },
@@ -133,7 +134,7 @@ impl Objects<'_> {
         let secret = match self.own::<Secret>(&name).await? {
             Some(found) => found,
             None => {
-                let content = certificates::new_identity().map_err(|error| unusable(&error))?;
+                let content = new_identity().map_err(|error| unusable(&error))?;
                 let data = Some(content.into_iter().map(|(key, value)| (key, ByteString(value.into()))).collect());
                 let secret = Secret { metadata: self.metadata(name.clone()), data, ..Secret::default() };
                 call("create the proxy's Secret", self.api().create(&PostParams::default(), &secret))

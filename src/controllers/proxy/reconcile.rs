@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     controllers::{
-        instances::manager::Managers,
+        control::Managers,
         model::{Problem, desired::Desired},
         routing::{
             RouteContext,

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Proxies, handle::Contact, target::Target};
 use crate::{
-    controllers::{instances::manager::ControlClient, model::desired::Desired},
+    controllers::{control::ControlClient, model::desired::Desired},
     core::model::id::ServerAddr,
     v1alpha1::mysql_cluster::TlsMode,
 };

@@ -8,7 +8,7 @@ use tokio::{sync::watch, time::Instant};
 use super::super::tasks::{Task, next_round, send_if_changed, spawn};
 use crate::{
     controllers::{
-        instances::manager::Managers,
+        control::Managers,
         model::{
             desired::Desired,
             exports::{Exported, Progress},

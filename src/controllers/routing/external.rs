@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
+use secrecy::ExposeSecret;
 use tokio::time::timeout;
 
+use super::clients::{consul::ConsulKeys, dns};
 use crate::k8s::secrets::{Loaded, SecretError, fetch};
 
 pub use crate::controllers::model::routes::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute};
@@ -45,10 +47,35 @@ impl RouteSecret {
         Ok(loaded)
     }
 
+    /// Returns the client for a DNS name.
+    pub(super) async fn dns(&mut self, spec: &DnsRoute) -> Result<dns::DnsRoute, SecretError> {
+        let DnsRoute { server, zone, name, ttl_s, secret } = spec.clone();
+        let key = match secret {
+            Some(name) => Some(zone_key(&self.read(&name).await?)?),
+            None => None,
+        };
+        Ok(dns::DnsRoute { server, zone, name, ttl_s, key })
+    }
+
+    /// Returns the client for Consul keys.
+    pub(super) async fn consul(&mut self, spec: &ConsulRoute) -> Result<ConsulKeys, SecretError> {
+        let ConsulRoute { url, key, datacenter, secret } = spec.clone();
+        let (token, ca) = match secret {
+            Some(name) => self.read(&name).await.and_then(|it| Ok((it.text_opt("token")?, it.bytes("ca.crt").ok())))?,
+            None => (None, None),
+        };
+        Ok(ConsulKeys { url, datacenter, key, token, ca })
+    }
+
     /// Returns `text` with the password, token or key of the cached Secret redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
         self.cached.as_ref().map_or_else(|| text.to_owned(), |cached| cached.redact(text))
     }
+}
+
+fn zone_key(loaded: &Loaded) -> Result<dns::Key, SecretError> {
+    let text = |key| loaded.text(key).map(|text| text.expose_secret().to_owned());
+    Ok(dns::Key { name: text("name")?, algorithm: text("algorithm")?, secret: loaded.text("secret")? })
 }
 
 // Former names, kept so that programs written for earlier releases still compile.

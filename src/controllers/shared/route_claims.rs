@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::{
     controllers::model::{
         probed_servers,
-        routes::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute, external_routes},
+        routes::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute},
     },
     core::{
         model::id::{ClusterKey, ServerAddr},
@@ -85,7 +85,7 @@ impl Slot {
         let hostgroups = routes.hostgroups.iter().flat_map(|route| {
             iter::once(route.writer).chain(route.reader).map(move |hostgroup| Self::proxysql(route, hostgroup))
         });
-        let dns = routes.dns.iter().map(Self::dns);
+        let dns = routes.dns_names().map(Self::dns);
         dns.chain(routes.proxies.iter().map(Self::haproxy))
             .chain(hostgroups)
             .chain(routes.keys.iter().map(Self::consul))
@@ -131,7 +131,7 @@ impl RouteClaims {
 
     /// Registers the external routes and the servers of a new or changed `MysqlCluster`.
     pub(crate) fn register(&self, key: &ClusterKey, cluster: &MysqlCluster) {
-        let routes = external_routes(&key.name, &cluster.spec);
+        let routes = ExternalRoutes::of(cluster);
         let mut registry = self.lock();
         let mut before = registry.remove(key).slots;
         let slots: BTreeMap<_, _> =

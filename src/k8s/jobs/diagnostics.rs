@@ -2,7 +2,7 @@
 //! reason why no pod was created.
 
 use futures::AsyncReadExt;
-use k8s_openapi::api::core::v1::{ContainerState, Event, Pod};
+use k8s_openapi::api::core::v1::{Container, ContainerState, ContainerStatus, Event, Pod};
 use kube::{
     Api, ResourceExt,
     api::{ListParams, LogParams},
@@ -13,6 +13,9 @@ use super::{BUDGET, Jobs, cut, within};
 /// Longest message that is returned, in characters. The end of a program's output is kept, because that is where the
 /// error is.
 const MESSAGE_LEN_MAX: usize = 512;
+/// Path of the container's termination message. Kubernetes copies the file to the pod's status, and Baton copies it
+/// from there to the hook run's status in the MysqlFailover record.
+pub(crate) const TERMINATION_LOG: &str = "/dev/termination-log";
 /// Limits for reading a log: the number of trailing lines, and the number of bytes in case the lines are long.
 const LOG_MAX: (i64, i64) = (10, 262_144);
 
@@ -40,11 +43,16 @@ impl Jobs {
     ///
     /// Pods are selected by the Job's UID, because its name is predictable and any pod could be labeled with it.
     pub async fn pod_result(&self, namespace: &str, uid: &str) -> Option<Result<PodResult, String>> {
+        Some(self.newest_pod(namespace, uid).await?.map(|pod| pod_result(&pod)))
+    }
+
+    /// Like [`Self::pod_result`], but returns the pod itself.
+    pub(crate) async fn newest_pod(&self, namespace: &str, uid: &str) -> Option<Result<Pod, String>> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("batch.kubernetes.io/controller-uid={uid}"));
         let pods = within(BUDGET, "list the Job's pods", api.list(&params)).await.ok()?.items;
-        match pods.iter().max_by_key(|pod| pod.creation_timestamp().map(|time| time.0)) {
-            Some(pod) => Some(Ok(pod_result(pod))),
+        match pods.into_iter().max_by_key(|pod| pod.creation_timestamp().map(|time| time.0)) {
+            Some(pod) => Some(Ok(pod)),
             None => self.create_failure(namespace, uid).await.map(Err),
         }
     }
@@ -78,16 +86,35 @@ impl Jobs {
     }
 }
 
-fn pod_result(pod: &Pod) -> PodResult {
+/// Returns the container that does the work. A webhook may have put a sidecar first, but that lacks the hook variables.
+fn own_container(pod: &Pod) -> Option<&Container> {
+    let containers = &pod.spec.as_ref()?.containers;
+    let has_variables = |container: &&Container| container.env.iter().flatten().any(|it| it.name == "BATON_HOOK");
+    let named = containers.iter().find(|container| container.name == "hook");
+    named.or_else(|| containers.iter().find(has_variables)).or(containers.first())
+}
+
+/// Returns the exit code of a pod's own container once that has ended, whether or not a sidecar still runs. Another
+/// container that has already failed still fails the pod.
+pub(crate) fn exit_code(pod: &Pod) -> Option<i32> {
+    let (own, statuses) = (own_container(pod)?, pod.status.as_ref()?.container_statuses.as_ref()?);
+    let code = |status: &ContainerStatus| Some(status.state.as_ref()?.terminated.as_ref()?.exit_code);
+    let own = code(statuses.iter().find(|status| status.name == own.name)?)?;
+    statuses.iter().filter_map(code).find(|code| own == 0 && *code != 0).or(Some(own))
+}
+
+pub(crate) fn pod_result(pod: &Pod) -> PodResult {
     let succeeded = pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Succeeded"));
-    let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
+    let (succeeded, container) = (succeeded || exit_code(pod) == Some(0), own_container(pod));
     let log = container.map(|container| Log { pod: pod.name_any(), container: container.name.clone() });
     PodResult { succeeded, said: pod_message(pod, succeeded), log }
 }
 
 fn pod_message(pod: &Pod, succeeded: bool) -> Option<String> {
     let status = pod.status.as_ref()?;
-    let states = status.container_statuses.iter().flatten().filter_map(|container| container.state.as_ref());
+    let containers =
+        status.container_statuses.iter().chain(status.init_container_statuses.iter().filter(|_| !succeeded));
+    let states = containers.flatten().filter_map(|container| container.state.as_ref());
     let message_of = |state: &ContainerState| {
         // Ignore `ContainerStatusUnknown`. The kubelet eventually reports it for a container that never started, and
         // its message only says that the container cannot be found.
@@ -95,7 +122,10 @@ fn pod_message(pod: &Pod, succeeded: bool) -> Option<String> {
         let ended = state.terminated.as_ref();
         let ended = ended.filter(|ended| (ended.exit_code == 0) == succeeded && found(ended.reason.as_deref()));
         let last = ended.and_then(|ended| ended.message.clone());
-        let waits = state.waiting.as_ref().filter(|waits| waits.reason.as_deref() != Some("ContainerCreating"));
+        let waits = state
+            .waiting
+            .as_ref()
+            .filter(|waits| !matches!(waits.reason.as_deref(), Some("ContainerCreating" | "PodInitializing")));
         let why = waits.and_then(|waits| waits.message.clone().or(waits.reason.clone()));
         last.or(why)
     };
@@ -106,7 +136,7 @@ fn pod_message(pod: &Pod, succeeded: bool) -> Option<String> {
     tail(&states.filter_map(message_of).next().or_else(unscheduled)?)
 }
 
-fn tail(text: &str) -> Option<String> {
+pub(crate) fn tail(text: &str) -> Option<String> {
     let text = text.trim();
     let skip = text.chars().count().saturating_sub(MESSAGE_LEN_MAX);
     Some(text.chars().skip(skip).collect()).filter(|text: &String| !text.is_empty())

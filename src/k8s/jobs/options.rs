@@ -4,8 +4,11 @@
 use std::collections::BTreeMap;
 
 pub use k8s_openapi::api::core::v1::{PodSecurityContext, ResourceRequirements};
-use k8s_openapi::{api::core::v1::PodSpec, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use serde::{Serialize, de::DeserializeOwned};
+use k8s_openapi::{
+    api::core::v1::{Affinity, PodSpec, Toleration},
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
 /// Lowest uid in the range from which OpenShift assigns a block to each namespace.
@@ -28,6 +31,34 @@ pub struct PodOptions {
     pub resources: Option<ResourceRequirements>,
     /// Requests and limits of the containers of `job` hooks.
     pub hook_resources: Option<ResourceRequirements>,
+    /// The nodes on which Job pods may run.
+    #[doc(hidden)]
+    pub placement: Placement,
+    /// Number of waiting Jobs of each kind in a namespace.
+    #[doc(hidden)]
+    pub waiting: u8,
+}
+
+/// The scheduling fields of a pod.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Placement {
+    node_selector: Option<Metadata>,
+    tolerations: Option<Vec<Toleration>>,
+    affinity: Option<Affinity>,
+    priority_class_name: Option<String>,
+}
+
+impl Placement {
+    /// Sets the fields that `pod` leaves open.
+    pub(super) fn apply(&self, pod: &mut PodSpec) {
+        let Self { node_selector, tolerations, affinity, priority_class_name } = self.clone();
+        pod.node_selector = pod.node_selector.take().or(node_selector);
+        pod.tolerations = pod.tolerations.take().or(tolerations);
+        pod.affinity = pod.affinity.take().or(affinity);
+        pod.priority_class_name = pod.priority_class_name.take().or(priority_class_name);
+    }
 }
 
 // The Kubernetes types lack `Eq` only because their generator never derives it. These contain no floating-point field.

@@ -36,6 +36,29 @@ pub struct Setup {
     pub options: Option<PodOptions>,
 }
 
+impl Setup {
+    /// Returns the number of waiting Jobs of each kind in a namespace.
+    pub(crate) fn waiting(&self) -> usize {
+        self.options.as_ref().map_or(0, |options| options.waiting.into())
+    }
+}
+
+/// Returns the container that does a pod's work: the one named `hook`, or else the first.
+pub(crate) fn own_container(pod: &mut PodSpec) -> Option<&mut Container> {
+    let index = pod.containers.iter().position(|container| container.name == "hook");
+    pod.containers.get_mut(index.unwrap_or_default())
+}
+
+/// Adds the operator's image pull Secrets to a user's pod.
+pub(crate) fn add_pull_secrets(setup: &Setup, pod: &mut PodSpec) {
+    for secret in setup.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() }) {
+        let present = pod.image_pull_secrets.get_or_insert_default();
+        if !present.contains(&secret) {
+            present.push(secret);
+        }
+    }
+}
+
 /// An invocation of the operator's image in a Job.
 #[derive(Debug, Clone, Default)]
 pub struct Program {

@@ -2,12 +2,14 @@
 
 /// Declares a struct with the released fields. Its JSON and its schema are those of the complete type.
 ///
-/// `optional` lists the fields that hold an `Option` of another frozen struct, and `lacks` those that came later.
+/// `optional` and `lists` have the fields that hold an `Option` or a `Vec` of another frozen struct, and `lacks` those
+/// that came later.
 macro_rules! frozen {
     (
         $(#[$attribute:meta])*
         $name:ident { $($field:ident: $type:ty),* }
         $(optional { $($optional:ident: $frozen:ty),* })?
+        $(lists { $($list:ident: $item:ty),* })?
         lacks { $($later:ident),* }
     ) => {
         $(#[$attribute])*
@@ -16,11 +18,16 @@ macro_rules! frozen {
         pub struct $name {
             $(#[doc = "See `kubectl explain`."] pub $field: $type,)*
             $($(#[doc = "See `kubectl explain`."] pub $optional: Option<$frozen>,)*)?
+            $($(#[doc = "See `kubectl explain`."] pub $list: Vec<$item>,)*)?
         }
 
         impl From<complete::$name> for $name {
             fn from(given: complete::$name) -> Self {
-                Self { $($field: given.$field.into(),)* $($($optional: given.$optional.map(Into::into),)*)? }
+                Self {
+                    $($field: given.$field.into(),)*
+                    $($($optional: given.$optional.map(Into::into),)*)?
+                    $($($list: given.$list.into_iter().map(Into::into).collect(),)*)?
+                }
             }
         }
 
@@ -29,6 +36,7 @@ macro_rules! frozen {
                 Self {
                     $($field: given.$field.into(),)*
                     $($($optional: given.$optional.map(Into::into),)*)?
+                    $($($list: given.$list.into_iter().map(Into::into).collect(),)*)?
                     $($later: Default::default(),)*
                 }
             }

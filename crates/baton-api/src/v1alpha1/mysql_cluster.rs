@@ -20,6 +20,8 @@ pub mod servers;
 pub mod standby;
 pub mod status;
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
@@ -91,7 +93,7 @@ pub(crate) fn mysql_port() -> u16 {
 #[x_kube(validation = ("!has(self.podSelector) || (has(self.podSelector.matchLabels) && size(self.podSelector.matchLabels) > 0) || (has(self.podSelector.matchExpressions) && size(self.podSelector.matchExpressions) > 0)", "podSelector must not be empty: it would select every pod of the namespace"))]
 #[x_kube(validation = ("!has(self.servers) || self.servers.exists(s, !has(s.promotion) || s.promotion != 'MustNot')", "at least one server must have a promotion rule other than MustNot"))]
 #[x_kube(validation = ("!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)", "promotion.maxLag requires promotion.lagQuery"))]
-#[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain)", "routing.dns requires routing.dns.name or spec.domain"))]
+#[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain) || has(self.queries) && has(self.queries.domain)", "routing.dns requires routing.dns.name or spec.domain, or else queries.domain"))]
 #[x_kube(validation = ("!has(self.routing) || has(self.instances) && !has(self.servers) && !has(self.podSelector) || (has(self.routing.primaryService) || !has(self.routing.primaryServiceOptions)) && (has(self.routing.replicaService) || !has(self.routing.replicaServiceOptions))", "routing.primaryServiceOptions requires routing.primaryService, and routing.replicaServiceOptions requires routing.replicaService"))]
 #[x_kube(validation = ("!has(self.backup) || has(self.backup.image) || has(self.instances)", "backup.image is required without instances; set it to a MySQL image with the version of the servers"))]
 #[x_kube(validation = ("!has(self.restore) || has(self.instances) && !has(self.servers) && !has(self.podSelector)", "restore requires instances, without servers or podSelector"))]
@@ -118,6 +120,11 @@ pub struct MysqlClusterSpec {
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?([.][A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?)*[.]?$')", "domain must be a DNS name"))]
     pub domain: Option<String>,
+
+    /// Further DNS names that routing.dns points at the primary.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(min = 1, max = 253)))]
+    pub other_domains: Vec<String>,
 
     /// MySQL servers that Baton creates and runs. Beside servers or podSelector, the instances join those servers as
     /// replicas, so that a switchover can move the database into Kubernetes. Requires instances.enabled in the Helm
@@ -208,6 +215,12 @@ pub struct MysqlClusterSpec {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub hooks: Vec<Hook>,
 
+    /// Further variables for hooks. The key business_line becomes BATON_VAR_BUSINESS_LINE. A MysqlFleet fills this in
+    /// from the columns that its template names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 32))]
+    pub variables: BTreeMap<String, String>,
+
     /// Services, DNS name, proxies and Consul keys that Baton keeps pointed at the primary or the replicas. With
     /// instances alone, the Services NAME and NAME-replicas are the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -248,6 +261,8 @@ impl Default for MysqlClusterSpec {
             failover: Failover::default(),
             repair: Repair::default(),
             hooks: Vec::new(),
+            variables: BTreeMap::new(),
+            other_domains: Vec::new(),
             routing: None,
             paused: false,
             maintenance: Vec::new(),

@@ -39,7 +39,8 @@ pub const INTERVAL: Duration = Duration::from_ms(60_000);
     ),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].status"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Protected", type_ = "integer", json_path = ".status.protected")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct MysqlFleetSpec {
@@ -52,7 +53,9 @@ pub struct MysqlFleetSpec {
     #[serde(default = "interval")]
     pub interval: Duration,
 
-    /// Spec of each MysqlCluster. Omit clusterName, domain and servers, which come from the inventory.
+    /// Spec of each MysqlCluster. Omit clusterName, domain and servers, which come from the inventory. Strings can
+    /// use $(BATON_CLUSTER), $(BATON_CLUSTER_NAME), $(BATON_DOMAIN), and $(BATON_VAR_X) for a column x. The key labels
+    /// holds labels for the MysqlCluster.
     #[schemars(schema_with = "anything")]
     pub template: Map<String, Value>,
 
@@ -169,7 +172,7 @@ pub struct Prune {
     pub keep_when_down: bool,
 
     /// Safety limit in percent. Nothing is deleted while more than this share of the fleet's MysqlCluster objects is
-    /// missing from the inventory. Default: 10.
+    /// missing from the inventory. Any value above 0 allows one cluster. Default: 10.
     #[serde(default = "max_share")]
     #[schemars(range(min = 0, max = 100))]
     pub max_share: u32,
@@ -200,6 +203,18 @@ pub struct MysqlFleetStatus {
     /// Number of this fleet's MysqlCluster objects whose cluster is not in the inventory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<i64>,
+
+    /// Number of listed clusters whose Ready condition was True when the inventory was last read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<i64>,
+
+    /// Number of listed clusters whose FailoverReady condition was True when the inventory was last read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protected: Option<i64>,
+
+    /// The first 20 of the other clusters, each with the reason of that condition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unprotected: Vec<String>,
 
     /// Errors in the inventory, and MysqlCluster objects that could not be created or updated; at most 20 entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -6,7 +6,7 @@
 use serde_json::{Map, Value, json};
 
 /// Each pattern, and the message for a value that does not match it. A test checks that no pattern is missing.
-const MESSAGES: [(&str, &str); 22] = [
+const MESSAGES: [(&str, &str); 23] = [
     (
         r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$",
         "must consist of lower-case letters, digits, dashes and dots, with a letter or digit at each end",
@@ -25,6 +25,7 @@ const MESSAGES: [(&str, &str); 22] = [
     ),
     (r"^\S+$", "must be an image without spaces, such as mysql:8.4.10"),
     (r"^https?://", "must be a URL that starts with https:// or http://"),
+    (r"^(https?://|[$][(]secret[.])", "must be a URL that starts with https:// or http://, or with $(secret.KEY)"),
     (METHOD, "must be GET, POST, PUT, PATCH or DELETE, in upper case"),
     (r"^[a-z0-9]+$", "must be the name of the storage account, not its URL: lower-case letters and digits"),
     (

@@ -306,5 +306,8 @@ pub fn hold(record: &MysqlFailover) -> Option<JobReservation> {
     };
     let patience_ms = patience_ms.min(LEASE_MS_MAX);
     let version = record.resource_version().unwrap_or_default();
-    Some(JobReservation { version, patience_ms, reason: format!("Job {} {what} within {patience_ms} ms", job.name) })
+    let reason = format!("Job {} {what} within {patience_ms} ms", job.name);
+    // A Job that has started extends its executor lease by itself.
+    let allowance_ms = if status.claim.is_none() { crate::deadline::allowance_ms() } else { 0 };
+    Some(JobReservation { version, patience_ms: patience_ms + allowance_ms, reason })
 }

@@ -256,7 +256,24 @@ fn replicas(snapshot: &Snapshot, policy: &Policy, source: &ServerAddr, seen: &Ob
             |addr: &&ServerAddr| addr.host().eq_ignore_ascii_case(&below.host) && snapshot.last(addr).is_none();
         below.port.is_none() && policy.servers.keys().filter(unseen).count() >= connections
     };
-    unknown.iter().filter(|(below, _)| !explained(below)).map(|(_, addr)| addr.clone()).collect()
+    let found = unknown.iter().filter(|(below, _)| !explained(below)).map(|(_, addr)| addr.clone());
+    found.chain(registered.then(|| without_report_host(snapshot, source, seen)).into_iter().flatten()).collect()
+}
+
+/// Returns the new replicas that have registered only their port, if the process list is all that shows their hosts. The
+/// two lists have no common column, so each host gets the port of the source if the choice is open.
+fn without_report_host(snapshot: &Snapshot, source: &ServerAddr, seen: &Observation) -> Vec<ServerAddr> {
+    let is_known = |id| snapshot.servers.values().flat_map(|it| &it.last).any(|it| Some(it.identity.server_id) == id);
+    let new = seen.setup.registered.iter().flatten().filter(|it| it.host.is_empty() && !is_known(it.server_id));
+    let mut ports: BTreeSet<_> = new.filter_map(|replica| replica.port).collect();
+    let hosts = seen.downstream.iter().filter(|client| client.port.is_none()).map(|client| client.host.as_str());
+    let (used, unused): (BTreeSet<_>, BTreeSet<_>) = hosts.partition(|host| follower_at(snapshot, source, host));
+    let hosts = if unused.is_empty() { used } else { unused };
+    if hosts.len() > 1 && ports.contains(&source.port()) {
+        ports = [source.port()].into();
+    }
+    let pairs = hosts.iter().flat_map(|host| ports.iter().filter_map(|port| ServerAddr::new(host, *port).ok()));
+    pairs.filter(|addr| !snapshot.servers.contains_key(addr)).collect()
 }
 
 fn known(snapshot: &Snapshot, below: &Downstream, addr: &ServerAddr) -> bool {

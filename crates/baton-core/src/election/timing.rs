@@ -92,7 +92,9 @@ impl Timing {
 
     /// Returns the timing for an API server whose slow responses need `allowance_ms`. The renew deadline is long enough
     /// for them and for the default deadline, and the lease duration keeps its ratio to it.
-    pub(super) fn extended(self, allowance_ms: u64) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn extended(self, allowance_ms: u64) -> Self {
         let deadline_ms = Self::FAST.deadline_ms.saturating_add(allowance_ms);
         if allowance_ms == 0 || deadline_ms <= self.deadline_ms {
             return self;

@@ -47,6 +47,13 @@ impl ExecutorLease {
         self.pass(now);
     }
 
+    /// Like [`Self::renewed`], for a renewal that has stored the longer lease duration of `timing`.
+    #[doc(hidden)]
+    pub fn renewed_with(&mut self, timing: Timing, started: Mono, now: Mono) {
+        self.timing = timing;
+        self.renewed(started, now);
+    }
+
     /// Ends the executor lease because another executor has taken over the `MysqlFailover` record.
     pub fn lost(&mut self) {
         self.until = None;

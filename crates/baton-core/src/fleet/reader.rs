@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Inventory, Listed, Problems, ROWS_MAX, Seed,
-    row::{self, COLUMNS, Entry, excerpt},
+    Details, Inventory, Listed, Problems, ROWS_MAX, Seed,
+    row::{self, COLUMNS, Cells, Entry, excerpt},
 };
-use crate::model::id::ServerAddr;
+use crate::{failover::hook::variables::variable_name, model::id::ServerAddr};
 
+/// The column for `servers[].replicationAddress`.
+const REPLICATION_ADDRESS: &str = "replication_address";
 /// Maximum number of unknown inventory columns that the warning about ignored columns names.
 const IGNORED_MAX: usize = 20;
 
@@ -20,7 +22,9 @@ pub struct TooManyRows;
 #[derive(Debug)]
 struct Cluster {
     name: String,
-    domain: Option<String>,
+    /// The domains as written, by their canonical form.
+    domains: BTreeMap<String, String>,
+    details: Details,
     servers: BTreeMap<ServerAddr, Seed>,
 }
 
@@ -38,9 +42,29 @@ pub struct Reader {
     /// there are more than the warning names.
     ignored: BTreeSet<String>,
     problems: Problems,
+    /// The variables that the template uses. Other columns may hold secrets or change all the time, and are not kept.
+    variables: BTreeSet<String>,
 }
 
 impl Reader {
+    /// Creates a reader that also keeps the columns of these hook variables.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keeping(variables: BTreeSet<String>) -> Self {
+        Self { variables, ..Self::default() }
+    }
+
+    /// Checks whether the value of a column is used.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reads(&self, column: &str) -> bool {
+        COLUMNS.contains(&column) || column == REPLICATION_ADDRESS || self.is_variable(column)
+    }
+
+    fn is_variable(&self, column: &str) -> bool {
+        !self.variables.is_empty() && self.variables.contains(&variable_name(column))
+    }
+
     /// Returns the number of rows read so far.
     #[must_use]
     pub fn rows(&self) -> usize {
@@ -54,8 +78,8 @@ impl Reader {
     pub fn add(&mut self, cells: &[(String, String)]) -> Result<(), TooManyRows> {
         self.count_row()?;
         let cells: Vec<_> = cells.iter().map(|(column, value)| (row::column(column), value.as_str())).collect();
-        for (column, _) in cells.iter().filter(|(column, _)| !COLUMNS.contains(&column.as_str())) {
-            self.ignored.insert(excerpt(column));
+        for (column, _) in &cells {
+            self.ignored.extend((!self.reads(column)).then(|| excerpt(column)));
             if self.ignored.len() > IGNORED_MAX + 1 {
                 self.ignored.pop_last();
             }
@@ -63,7 +87,7 @@ impl Reader {
         let object = row::object(&cells);
         let added = row::parse(&cells).and_then(|entry| {
             let label = row::label(&cells);
-            self.merge(entry).map_err(|why| format!("{label}: {why}"))
+            self.merge(entry, &cells).map_err(|why| format!("{label}: {why}"))
         });
         if let Err(why) = added {
             self.invalid.extend(object);
@@ -86,15 +110,24 @@ impl Reader {
     #[must_use]
     pub fn finish(self) -> Inventory {
         let valid = self.clusters.into_iter().filter(|(object, _)| !self.invalid.contains(object));
-        let listed =
-            |Cluster { name, domain, servers }| Listed { name, domain, servers: servers.into_values().collect() };
+        let (mut clusters, mut all_details) = (BTreeMap::new(), BTreeMap::new());
+        for (object, Cluster { name, domains, details, servers }) in valid {
+            let mut domains = domains.into_values();
+            clusters.insert(
+                object.clone(),
+                Listed { name, domain: domains.next(), servers: servers.into_values().collect() },
+            );
+            let details = Details { other_domains: domains.collect(), ..details };
+            all_details.extend((details != Details::default()).then_some((object, details)));
+        }
         let warning = (!self.ignored.is_empty()).then(|| {
             let names: Vec<_> = self.ignored.iter().take(IGNORED_MAX).map(String::as_str).collect();
             let more = if self.ignored.len() > IGNORED_MAX { " and more" } else { "" };
             format!("ignored columns: {}{more} (Baton reads {})", names.join(", "), COLUMNS.join(", "))
         });
         Inventory {
-            clusters: valid.map(|(object, cluster)| (object, listed(cluster))).collect(),
+            clusters,
+            details: all_details,
             problems: self.problems.first,
             more_problems: self.problems.more,
             warnings: warning.into_iter().collect(),
@@ -110,30 +143,61 @@ impl Reader {
         Ok(())
     }
 
-    fn merge(&mut self, Entry { object, name, domain, seed }: Entry) -> Result<(), String> {
+    fn merge(&mut self, Entry { object, name, domain, seed }: Entry, cells: &Cells<'_>) -> Result<(), String> {
+        let variables: Vec<_> = cells.iter().map(|(column, _)| column).filter(|it| self.is_variable(it)).collect();
         let owner = self.owners.entry(seed.addr.clone()).or_insert_with(|| object.clone());
         if *owner != object {
             self.invalid.insert(owner.clone());
             return Err(format!("{} is also listed for the cluster {owner}", seed.addr));
         }
-        let new = || Cluster { name: name.clone(), domain: None, servers: BTreeMap::new() };
+        let new = || Cluster {
+            name: name.clone(),
+            domains: BTreeMap::new(),
+            details: Details::default(),
+            servers: BTreeMap::new(),
+        };
         let cluster = self.clusters.entry(object.clone()).or_insert_with(new);
         if cluster.name != name {
             return Err(format!("the names {} and {name} would both become the MysqlCluster {object}", cluster.name));
         }
-        match (&cluster.domain, domain) {
-            (Some(known), Some(other)) if canonical(known) != canonical(&other) => {
-                return Err(format!("{name} has two domains, {known} and {other}"));
+        if let Some(domain) = domain {
+            let known = cluster.domains.entry(canonical(&domain)).or_insert_with(|| domain.clone());
+            if *known != domain {
+                *known = canonical(&domain);
             }
-            (Some(known), Some(other)) if *known != other => cluster.domain = Some(canonical(&other)),
-            (None, domain) => cluster.domain = domain,
-            (Some(_), _) => {}
+        }
+        for column in variables {
+            agree(column, cluster.details.variables.entry(column.clone()).or_default(), row::value(cells, column)?)?;
+        }
+        if let address @ Some(_) = row::value(cells, REPLICATION_ADDRESS)? {
+            agree(
+                REPLICATION_ADDRESS,
+                cluster.details.replication_addresses.entry(seed.addr.clone()).or_default(),
+                address,
+            )?;
         }
         let known = cluster.servers.entry(seed.addr.clone()).or_insert_with(|| seed.clone());
         merge_value("zone", &mut known.zone, seed.zone)?;
         merge_value("region", &mut known.region, seed.region)?;
         merge_value("promotion", &mut known.promotion, seed.promotion)
     }
+}
+
+/// Merges a value that all rows of a cluster or of a server must agree on. An empty one agrees with any.
+fn agree(column: &str, known: &mut String, new: Option<&str>) -> Result<(), String> {
+    match new {
+        Some(new) if known.is_empty() => new.clone_into(known),
+        Some(new) if new != known => {
+            return Err(format!(
+                "{} is \"{}\", but \"{}\" in another row",
+                excerpt(column),
+                excerpt(new),
+                excerpt(known)
+            ));
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Returns a domain in lower case and without a trailing dot.

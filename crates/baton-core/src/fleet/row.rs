@@ -24,7 +24,7 @@ const FOUND_MAX: usize = 20;
 const PORT: u16 = 3306;
 
 /// The normalized column names of a row, with their values.
-type Cells<'a> = [(String, &'a str)];
+pub(super) type Cells<'a> = [(String, &'a str)];
 
 /// One valid inventory row, parsed.
 pub(super) struct Entry {
@@ -97,7 +97,7 @@ fn entry(cells: &Cells<'_>) -> Result<Entry, String> {
     Ok(Entry { object, name: name.to_owned(), domain: domain.map(str::to_owned), seed })
 }
 
-fn value<'a>(cells: &'a Cells<'a>, column: &'a str) -> Result<Option<&'a str>, String> {
+pub(super) fn value<'a>(cells: &'a Cells<'a>, column: &'a str) -> Result<Option<&'a str>, String> {
     let mut all = values(cells, column);
     let Some(first) = all.next() else { return Ok(None) };
     if first.len() > VALUE_LEN_MAX {
@@ -140,7 +140,8 @@ fn address(host: &str, port: Option<&str>) -> Result<ServerAddr, String> {
 
 /// Returns the name of a cluster's `MysqlCluster` object: in lower case, with a dash for each character that Kubernetes
 /// does not allow.
-fn object_name(name: &str) -> Option<String> {
+#[must_use]
+pub fn object_name(name: &str) -> Option<String> {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     (is_cluster_name(name) && name.len() <= OBJECT_LEN_MAX).then(|| name.chars().map(plain).collect())
 }

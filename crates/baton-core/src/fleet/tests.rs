@@ -61,7 +61,6 @@ fn invalid_row_is_reported_and_does_not_affect_other_clusters() {
             "name=SHOP host=10.0.0.9",
             "row 3 (SHOP 10.0.0.9): the names shop and SHOP would both become the MysqlCluster shop",
         ),
-        ("name=shop host=10.0.0.9 domain=other.example", "row 3 (shop 10.0.0.9): shop has two domains"),
         ("name=crm host=10.0.0.1", "row 3 (crm 10.0.0.1): 10.0.0.1:3306 is also listed for the cluster shop"),
         ("name=;drop host=10.0.0.9", "row 3 (;drop 10.0.0.9): name \";drop\" is not a cluster name"),
     ] {

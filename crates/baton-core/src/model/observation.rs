@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
-pub use self::account::{AccountEntry, AccountProblem};
+pub use self::account::{AccountEntry, AccountProblem, SchemaGrant};
 pub use self::{
     apply_rate::ApplyRate,
     failure::{Failure, FailureKind},

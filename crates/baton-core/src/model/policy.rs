@@ -158,6 +158,10 @@ pub struct ServerFacts {
     /// Set if Baton runs the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<InstanceRole>,
+    /// Address at which replicas reach the server, if it differs from Baton's.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replication_address: Option<ServerAddr>,
 }
 
 /// Settings for discovering servers that the spec does not list.

@@ -5,6 +5,7 @@
 //! (I11).
 
 mod detection;
+mod network;
 mod risks;
 #[cfg(test)]
 mod tests;
@@ -87,7 +88,7 @@ impl Readiness {
         let Some((name, reason)) = never.filter(|_| self.begins()) else { return self };
         Self::no(
             Reason::HookRefuses,
-            format!("the PreFailover hook {name} can never run, and its failure aborts every failover: {reason}"),
+            format!("the PreFailover hook {name} cannot run, and its failure aborts every failover: {reason}"),
             self.candidates,
         )
     }

@@ -106,7 +106,15 @@ reasons! {
     CandidateStale: Warns,
     /// Too few semi-sync replicas respond to fence the primary.
     CannotFence: Blocks,
-    /// A mandatory `PreFailover` hook can never run.
+    /// A hook cannot run.
+    HookCannotRun: Blocks,
+    /// A hook failed in the last change of the primary.
+    HookFailed: Blocks,
+    /// Baton could not check whether a hook can run.
+    HookUnverified: Blocks,
+    /// No waiting Job is ready.
+    NoWaitingJob: Blocks,
+    /// A mandatory `PreFailover` hook cannot run.
     HookRefuses: Blocks,
     /// Baton cannot verify that a replica could log in to the new primary.
     LoginUnverified: Warns,

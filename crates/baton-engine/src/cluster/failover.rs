@@ -98,6 +98,11 @@ impl<W> RecoveryState<W> {
         self.runner().is_some()
     }
 
+    /// Checks whether this process had to stop executing the recovery named `record`.
+    pub(super) fn has_suspended(&self, record: &str) -> bool {
+        self.suspended.as_ref().is_some_and(|suspended| suspended.record == record)
+    }
+
     pub(super) fn runner(&self) -> Option<&Runner<W>> {
         if let Execution::Running(runner) = &self.execution { Some(runner) } else { None }
     }
@@ -300,8 +305,17 @@ impl<W: ClusterPorts> Cluster<W> {
             self.recovery.suspended = Some(Suspended::of(&runner, now));
             // The request is answered again if its record may not exist.
             self.requests.ended(runner.record(), now);
+            self.adopt_promotion_since(runner.record());
         }
         self.recovery.not_before = now.plus_ms(GAP_MS);
+    }
+
+    /// Adopts the server that `record` or a later recovery has promoted. A promotion that the watch delivered while
+    /// `record` was running has been ignored until now, and is not delivered again.
+    fn adopt_promotion_since(&mut self, record: &Recovery) {
+        let delivered = self.history.last.as_ref().filter(|last| last.epoch >= record.epoch);
+        let newest = delivered.or(record.phase.promoted().then_some(record));
+        self.adopt_promoted(newest.and_then(|it| it.new_primary.clone()));
     }
 
     fn recovery_finished(&mut self) {
@@ -316,6 +330,9 @@ impl<W: ClusterPorts> Cluster<W> {
             self.delegated_to_job(&record);
         } else {
             self.requests.ended(&record, now);
+        }
+        if !record.phase.promoted() {
+            self.adopt_promotion_since(&record);
         }
         if record.phase.promoted() {
             self.snapshot.follow(record.new_primary.clone());

@@ -75,7 +75,9 @@ impl<W: ClusterPorts> Cluster<W> {
     /// reserved for a Job.
     pub(super) fn missing_unfinished(&self, read: &History) -> Option<(String, Option<JobReservation>)> {
         let (record, hold) = (self.history.unfinished.as_ref()?, &self.history.hold);
-        let stays = !is_listed(record, read) && (hold.is_some() || self.ports.leader_until().is_some());
+        // A leader whose Lease has lapsed may have it back in a moment, long before the watch has caught up.
+        let leads = self.ports.leader_until().is_some() || self.recovery.has_suspended(record);
+        let stays = !is_listed(record, read) && (hold.is_some() || leads);
         stays.then(|| (record.clone(), hold.clone()))
     }
 

@@ -1,9 +1,14 @@
 //! Use of the process-wide limit on concurrent recoveries. An automatic recovery needs a permit to start, and holds it
 //! until the new primary is writable.
 
+use baton_core::{diagnose::analysis::Analysis, model::time::Mono, report::status::ClusterView};
+
 use super::Cluster;
-use crate::{ports::ClusterPorts, recovery_limiter::RecoveryPermit};
-use baton_core::{diagnose::analysis::Analysis, model::time::Mono};
+use crate::{
+    decide::Next,
+    ports::ClusterPorts,
+    recovery_limiter::{CONCURRENT_RECOVERIES_MAX, RecoveryPermit},
+};
 
 /// Longest time for which a recovery holds its permit, in milliseconds. A recovery that takes longer is waiting for
 /// servers, so it releases the permit for another cluster.
@@ -44,6 +49,17 @@ impl<W: ClusterPorts> Cluster<W> {
             }
         }
         self.begin(now, analysis);
+    }
+
+    /// Says in the status that the limit holds back a recovery that is due.
+    pub(super) fn explain_queue(&self, next: &Next, view: &mut ClusterView) {
+        if matches!((&self.recovery.permit, next), (PermitState::Waiting, Next::Failover(_) | Next::Reopen(_))) {
+            let queued = format!(
+                "; its recovery is queued, because {CONCURRENT_RECOVERIES_MAX} other clusters are being recovered"
+            );
+            view.writable.message += &queued;
+            view.ready.message += &queued;
+        }
     }
 
     pub(super) fn release_permit(&mut self, now: Mono) {

@@ -16,7 +16,7 @@ use crate::{
     runner::Runner,
 };
 use baton_core::{
-    failover::recovery::Recovery,
+    failover::recovery::{Phase, Recovery},
     model::{
         action::{Action, PlannedAction},
         id::{Epoch, ServerAddr},
@@ -61,7 +61,7 @@ impl<W: ClusterPorts> Cluster<W> {
     pub(super) fn remember_interrupted(&mut self, runner: &Runner<W>) {
         let (stopped, record) = (runner.left_stopped(), runner.record());
         let halfway = runner.left_halfway().then(|| Box::new(record.clone()));
-        if !stopped.is_empty() || halfway.is_some() {
+        if record.phase != Phase::Pending || !stopped.is_empty() || halfway.is_some() {
             self.history.unfinished.get_or_insert_with(|| record.record.clone());
             let to_job = runner.may_be_delegated();
             self.recovery.missing.interrupted =

@@ -3,6 +3,7 @@
 #![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod guided;
+mod lapsed_lease;
 mod pods;
 mod prediction;
 mod repair;

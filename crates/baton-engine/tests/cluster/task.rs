@@ -73,7 +73,7 @@ impl NoJobs for World {}
 
 impl Leadership for World {
     fn leader_until(&self) -> Option<Mono> {
-        Some(self.now().plus_ms(SURE_MS - self.late_ms.load(Ordering::Relaxed)))
+        Some(self.now().plus_ms(SURE_MS - self.late_ms.load(Ordering::Relaxed))).filter(|until| *until > self.now())
     }
 }
 

@@ -86,6 +86,8 @@ impl Part {
 pub fn probe_sql(request: ProbeRequest<'_>) -> ProbeSql {
     let version = request.version;
     let tables = version.has_replication_tables() && request.performance_schema;
+    // Without SELECT on `performance_schema`, the process list still shows the replicas.
+    let has_dumps = tables && !request.denied.contains(&Part::Dumps);
     let parts = [
         (request.pause_ms.is_some(), Part::Pause),
         (true, Part::Settings),
@@ -98,7 +100,7 @@ pub fn probe_sql(request: ProbeRequest<'_>) -> ProbeSql {
         (request.slow && tables, Part::Intervals),
         (request.slow && tables, Part::Dumps),
         (request.slow && tables, Part::Clients),
-        (request.slow && !tables, Part::Processes),
+        (request.slow && !has_dumps, Part::Processes),
         // MySQL 5.x sends a malformed row for a registered client without a UUID, which ends the connection.
         (request.slow && (request.replica_hosts || version.flavor == Flavor::MariaDb), Part::ReplicaHosts),
         (request.slow && tables && request.commits, Part::Commits),
@@ -135,7 +137,9 @@ fn text(part: Part, request: ProbeRequest<'_>) -> String {
         Part::Locks => locks(version),
         Part::Clients => CLIENTS.to_owned(),
         Part::Commits => commits(version),
-        Part::Holders => promotion::holders(version, request.performance_schema).to_owned(),
+        Part::Holders => {
+            promotion::holders(version, request.performance_schema && !request.denied.contains(&Part::Dumps)).to_owned()
+        }
         Part::Uncommitted => promotion::UNCOMMITTED.to_owned(),
         Part::Processes => PROCESSES.to_owned(),
         Part::ReplicaHosts => if version.has_replica_words() { "SHOW REPLICAS" } else { "SHOW SLAVE HOSTS" }.to_owned(),

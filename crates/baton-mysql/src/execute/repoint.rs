@@ -121,6 +121,7 @@ impl ActionContext<'_> {
         } else {
             source.clone()
         };
+        let source = self.inventory().scope.replication_address(&source).clone();
         let host_len_max = self.version().source_host_len_max();
         if source.host().len() > host_len_max {
             return Err(Failed::Precondition(format!(

@@ -25,6 +25,7 @@ const STOP_WAIT: Duration = Duration::from_millis(100);
 
 impl ActionContext<'_> {
     pub(super) async fn start_source_test(&mut self, source: &ServerAddr) -> Result<(), Failed> {
+        let source = &self.inventory().scope.replication_address(source).clone();
         let text = change::start_source_test(self.version(), source, RandomState::new().hash_one(source));
         self.execute("the start of a source test", &text).await
     }

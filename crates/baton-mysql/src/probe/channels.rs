@@ -51,6 +51,7 @@ impl ProbeResult {
         let tls = row.flag(&["Source_SSL_Allowed", "Master_SSL_Allowed"]).unwrap_or(false);
         let verifies = row.flag(&["Source_SSL_Verify_Server_Cert", "Master_SSL_Verify_Server_Cert"]).unwrap_or(false);
         let setup = ChannelSetup {
+            uses_replication_address: false,
             user: row.text(&["Source_User", "Master_User"]),
             source_server_id: row.number(&["Master_Server_Id"]).filter(|_| self.version.flavor == Flavor::MariaDb),
             verifies_host: tls && verifies,

@@ -7,7 +7,7 @@ use super::{
 use crate::{definition::Definition, dialect::probe::Part, login::LoginTest, privileges, rows::Named};
 use baton_core::model::{
     gtid::GtidSet,
-    observation::{Lock, Login, Setup},
+    observation::{Lock, Login, SchemaGrant, Setup},
     version::{Flavor, Version},
 };
 
@@ -47,7 +47,12 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
     let portable = survey.channels.iter().filter(|channel| channel.auto_position && channel.password().is_some());
     let tags = (executed.has_tags() && !privileges::holds(&survey.privileges, GTID_TAG)).then_some(GTID_TAG);
     let risks = survey.channels.iter().filter(|_| version.flavor == Flavor::MySql);
+    let is_blind = cache.denied.contains(&Part::Dumps) || cache.denied.contains(&Part::Heartbeats);
+    let schemas =
+        [(is_blind, SchemaGrant::PerformanceSchema), (!survey.grants.may_cover("INSERT", "baton"), SchemaGrant::Baton)];
     Setup {
+        account: survey.grants.account(),
+        missing_schemas: schemas.into_iter().filter_map(|(is_missing, grant)| is_missing.then_some(grant)).collect(),
         filters: survey.filters.clone(),
         hides_filters: survey.hides_filters,
         skips_errors: survey.skips_errors,
@@ -61,6 +66,7 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
         restart_risk: risks.filter_map(|channel| restart_risk(channel, checks)).next().map(str::to_owned),
         logins: checks.trials.iter().map(login).collect(),
         accounts: survey.accounts.clone(),
+        ip_addresses: survey.ip_addresses.clone(),
         portable_channels: portable.map(|channel| channel.name.clone()).collect(),
         events: survey.events.clone(),
         optional_rights: survey.missing_for_events.iter().copied().chain(tags).map(str::to_owned).collect(),

@@ -5,11 +5,17 @@
 //! held as long as this task's session lasts. Any replica of the owning operator may hold it, and takes it over when
 //! another replica goes away.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use baton_core::model::{
+    id::ServerAddr,
+    observation::{FailureKind, Filters},
+    snapshot::scope::Scope,
+};
 use tokio::{
+    net::lookup_host,
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -27,7 +33,6 @@ use super::{
     },
     checker::Checker,
 };
-use baton_core::model::observation::{FailureKind, Filters};
 
 /// Interval between checks of the owner lock.
 const ROUND: Duration = Duration::from_secs(1);
@@ -62,6 +67,7 @@ struct Connection {
     session: Session,
     options: Arc<Options>,
     binlog_filters: Filters,
+    ip_addresses: BTreeSet<String>,
     holds_lock: bool,
 }
 
@@ -123,8 +129,8 @@ impl Surveyor {
         let mut regranted = false;
         if due && !urgent {
             let survey = survey::take(&mut connection.session, connection.binlog_filters.clone()).await?;
-            regranted =
-                self.checker.checks.borrow().survey.as_ref().is_some_and(|old| old.privileges != survey.privileges);
+            let survey = Survey { ip_addresses: connection.ip_addresses.clone(), ..survey };
+            regranted = self.checker.checks.borrow().survey.as_ref().is_some_and(|old| old.grants != survey.grants);
             self.publish(&mut connection.session, &options, survey).await?;
             (self.next_survey, self.rounds) =
                 (Instant::now() + options.check_interval(SURVEY_EVERY) - ROUND / 2, self.rounds.saturating_add(1));
@@ -157,7 +163,8 @@ impl Surveyor {
         }
         session.query("SET wait_timeout", sql::SHORT_IDLE, 1, LOCK_MS).await?;
         let binlog_filters = survey::binlog_filters(&mut session).await?;
-        Ok(Connection { session, options: Arc::clone(options), binlog_filters, holds_lock: false })
+        let ip_addresses = resolve(&checker.addr).await;
+        Ok(Connection { session, options: Arc::clone(options), binlog_filters, ip_addresses, holds_lock: false })
     }
 
     /// Takes or releases the owner lock, depending on whether this cluster should own the server. Returns the ID of the
@@ -201,10 +208,11 @@ impl Surveyor {
         if !self.retries.iter().any(|(trial, ..)| trial.from_secret && trial.refusal.is_none()) {
             survey.accounts = survey::replication_accounts(session).await?;
         }
+        let scope = self.scope();
         checker.update(|checks| {
             checks.trials = self.trials();
             checks.checkup.lacks = privileges::missing(session.version, &survey.privileges);
-            checks.host_len = checker.addr.host().len();
+            checks.host_len = scope.replication_address(&checker.addr).host().len();
             checks.certificate_name = options.tls.names.get(&checker.addr).cloned();
             checks.secret_account = options.replication.is_some();
             checks.survey = Some(Arc::new(survey));
@@ -226,6 +234,10 @@ impl Surveyor {
         self.retries = retries;
     }
 
+    fn scope(&self) -> Arc<Scope> {
+        self.checker.servers.as_ref().map(|servers| Arc::clone(&servers.inventory().scope)).unwrap_or_default()
+    }
+
     fn trials(&self) -> Vec<LoginTest> {
         self.retries.iter().map(|(trial, ..)| trial.clone()).collect()
     }
@@ -233,8 +245,7 @@ impl Surveyor {
     /// Returns the replication account of a replica's one working channel inside the cluster. The primary's channels
     /// come from another cluster.
     fn own_account(&self, survey: &Survey) -> Option<Account> {
-        let scope =
-            self.checker.servers.as_ref().map(|servers| Arc::clone(&servers.inventory().scope)).unwrap_or_default();
+        let scope = self.scope();
         let inside =
             |channel: &&Definition| !scope.is_outside(&self.checker.addr, &channel.name, channel.source.as_ref());
         let channels: Vec<_> = survey.channels.iter().filter(inside).collect();
@@ -288,4 +299,11 @@ async fn holders(session: &mut Session, owner: &str) -> Result<(Option<u64>, Opt
     let rows = session.query("IS_USED_LOCK('baton.owner')", &sql::owner_lock(owner), 1, LOCK_MS).await?;
     let connection = |column| rows.iter().flatten().find_map(|row| Named(row).number(&[column]));
     Ok((connection("holder"), connection("ours")))
+}
+
+/// Returns the IP addresses of a server that is known by its host name.
+async fn resolve(server: &ServerAddr) -> BTreeSet<String> {
+    let found = timeout(ROUND, lookup_host((server.host(), server.port()))).await;
+    let found = found.into_iter().flatten().flatten().map(|address| address.ip().to_string());
+    found.filter(|ip| ip != server.host()).collect()
 }

@@ -1,6 +1,7 @@
 //! Subcommands and arguments of `kubectl baton`.
 
 mod backups;
+mod hooks;
 mod instances;
 mod operator;
 mod standby;
@@ -113,6 +114,9 @@ pub(super) enum Command {
     Maintenance(Maintenance),
     /// Acknowledge failovers, which ends the cooldown that blocks the next automatic failover.
     Ack(Ack),
+    /// Test a cluster's hooks, or run failed ones again.
+    #[command(subcommand)]
+    Hooks(hooks::Hooks),
     /// List a cluster's failovers and switchovers, newest first, or show the timeline of one.
     History {
         /// Name of a MysqlCluster or a MysqlFailover. If both exist, use myc/NAME or myf/NAME.

@@ -57,18 +57,19 @@ async fn target_resolves_to_a_cluster_or_a_record() {
         let ended = run(&mut session, target, Output::Text).await;
         ended.map(|_| screen.text()).unwrap_or_else(|error| error.to_string())
     };
-    assert!(printed("shop").await.starts_with("NAME"));
-    assert!(printed("shop-7").await.starts_with("MysqlFailover shop-7, "));
-    assert_eq!(printed("shop-8").await, "MysqlCluster or MysqlFailover shop-8 not found in namespace prod");
+    assert!(Box::pin(printed("shop")).await.starts_with("NAME"));
+    assert!(Box::pin(printed("shop-7")).await.starts_with("MysqlFailover shop-7, "));
+    assert_eq!(Box::pin(printed("shop-8")).await, "MysqlCluster or MysqlFailover shop-8 not found in namespace prod");
     let mut same = succeeded();
     same["metadata"]["name"] = json!("shop");
     server.put("mysqlfailovers", &same);
     assert_eq!(
-        printed("shop").await,
+        Box::pin(printed("shop")).await,
         "a MysqlCluster and a MysqlFailover are both named shop; use myc/shop or myf/shop"
     );
     assert!(
-        printed("myf/shop").await.starts_with("MysqlFailover shop, ") && printed("myc/shop").await.starts_with("NAME")
+        Box::pin(printed("myf/shop")).await.starts_with("MysqlFailover shop, ")
+            && Box::pin(printed("myc/shop")).await.starts_with("NAME")
     );
 }
 

@@ -108,7 +108,7 @@ impl StatusReporter {
         engine: Option<&Engine>,
         ownership: &Ownership,
     ) {
-        let view = engine.and_then(|engine| engine.view.borrow().clone()).filter(|view| visible(view, ownership));
+        let mut view = engine.and_then(|engine| engine.view.borrow().clone()).filter(|view| visible(view, ownership));
         let conflict = self.conflict.update(&self.key, ownership, &self.shared.metrics);
         if conflict.is_some() {
             // Forget the reported view, so that the metrics are set again when this MysqlCluster becomes the topology's
@@ -147,6 +147,15 @@ impl StatusReporter {
             self.emit_changes(resources, view, leads);
         }
         let routes = engine.filter(|_| leads).and_then(|engine| engine.routes.problem());
+        if let Some((engine, view)) = engine.zip(view.as_mut()) {
+            // `FailoverReady` rests on the checks of the hooks, whose latest results the engine may not have yet.
+            match engine.hooks.checked() {
+                Some(hooks) => view.readiness = view.readiness.clone().refused_by(&hooks),
+                None if view.readiness.ready && view.writable.value == Some(true) => return,
+                None => {}
+            }
+            view.warnings.splice(..0, engine.hooks.warnings(&resources.objects, engine.pool.as_ref()));
+        }
         self.publish_status(resources, view, routes, conflict);
     }
 
@@ -212,7 +221,13 @@ impl StatusReporter {
             cluster_name: name
                 .or_else(|| refused.map(|refused| refused.cluster_name.clone()))
                 .unwrap_or_else(|| self.key.name.clone()),
-            domain: spec.and_then(|spec| spec.domain.clone()),
+            // A DNS name must still move if the query fails on the new primary.
+            domain: spec.and_then(|spec| {
+                spec.domain
+                    .clone()
+                    .or_else(|| view.as_ref()?.domain.clone())
+                    .or_else(|| spec.routes.queried_domain.clone())
+            }),
             instructions: view.as_ref().map(|view| instructions(view, &exports)).unwrap_or_default(),
             exports,
             view,

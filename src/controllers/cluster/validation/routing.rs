@@ -40,12 +40,27 @@ pub(crate) fn first_duplicate(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> 
 }
 
 fn route_names(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Vec<String> {
-    let ExternalRoutes { dns, proxies, hostgroups, keys, readers, options: _, proxy: _, has_proxy_status: _ } =
-        external_routes(&cluster.name, spec);
+    let ExternalRoutes {
+        dns,
+        other_dns,
+        proxies,
+        hostgroups,
+        keys,
+        readers,
+        options: _,
+        proxy: _,
+        has_proxy_status: _,
+        hooks: _,
+        queried_domain: _,
+    } = external_routes(&cluster.name, spec);
     let services = primary_service_config(spec).into_iter().chain(readers);
     services
         .map(|route| format!("Service {}/{}", cluster.namespace, route.service))
-        .chain(dns.map(|dns| format!("DNS name {}", dns.name.trim_end_matches('.').to_ascii_lowercase())))
+        .chain(
+            dns.into_iter()
+                .chain(other_dns)
+                .map(|dns| format!("DNS name {}", dns.name.trim_end_matches('.').to_ascii_lowercase())),
+        )
         .chain(
             proxies
                 .iter()

@@ -9,7 +9,10 @@ use super::{Invalid, promotion_rule};
 use crate::{
     controllers::cluster::dereference::PodServer,
     core::{
-        model::{id::ServerAddr, policy::ServerFacts},
+        model::{
+            id::{AddrError, ServerAddr},
+            policy::ServerFacts,
+        },
         report::status::Role,
     },
     v1alpha1::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus, mysql_cluster::Maintenance},
@@ -27,7 +30,10 @@ pub(crate) fn servers(
     for server in &spec.servers {
         let addr =
             ServerAddr::new(&server.host, server.port).map_err(|error| Invalid::Address { field: "servers", error })?;
+        let replication_address = server.replication_address.as_deref().map(|text| with_port(text, server.port));
+        let invalid = |error| Invalid::Address { field: "servers.replicationAddress", error };
         let facts = ServerFacts {
+            replication_address: replication_address.transpose().map_err(invalid)?,
             zone: server.zone.clone(),
             region: server.region.clone(),
             labels: server.labels.clone(),
@@ -40,7 +46,18 @@ pub(crate) fn servers(
             return Err(Invalid::ServerTwice(addr));
         }
     }
+    let mut taken: BTreeSet<_> = servers.keys().collect();
+    let mut further = servers.iter().filter_map(|(addr, it)| it.replication_address.as_ref().filter(|it| *it != addr));
+    if let Some(twice) = further.find(|addr| !taken.insert(addr)) {
+        return Err(Invalid::ServerTwice(twice.clone()));
+    }
     Ok(servers)
+}
+
+/// Parses `host:port`, or a host that gets the default `port`.
+fn with_port(text: &str, port: u16) -> Result<ServerAddr, AddrError> {
+    let has_port = text.contains(':') && text.parse::<std::net::Ipv6Addr>().is_err();
+    if has_port { text.parse() } else { ServerAddr::new(text, port) }
 }
 
 /// Returns the servers that are under maintenance at `now`. A host without a port matches all of its servers in

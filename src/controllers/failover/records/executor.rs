@@ -70,7 +70,12 @@ pub(super) fn is_delegated(before: &MysqlFailoverStatus, recovery: &Recovery) ->
 pub(super) fn claim(before: &MysqlFailoverStatus, lease_s: Option<u32>, now: Timestamp) -> Option<ClaimStatus> {
     let renewed = before.claim.as_ref().map(|claim| claim.renew_time.clone());
     let renew_time = renewed.unwrap_or(MicroTime(now));
-    lease_s.map(|duration_seconds| ClaimStatus { duration_seconds, renew_time })
+    lease_s.map(|lease_s| ClaimStatus { duration_seconds: longest_s(before, lease_s), renew_time })
+}
+
+/// Returns the duration to store in an executor lease. It never shrinks, because the Job may still rely on a longer one.
+fn longest_s(before: &MysqlFailoverStatus, lease_s: u32) -> u32 {
+    before.claim.as_ref().map_or(lease_s, |claim| claim.duration_seconds.max(lease_s))
 }
 
 impl Records {
@@ -79,6 +84,11 @@ impl Records {
     pub fn of_job(mut self, lease_s: u32) -> Self {
         self.lease_s = Some(lease_s);
         self
+    }
+
+    /// Takes over the version of the record that `other` has just written, which saves the next write a read.
+    pub(crate) async fn continue_from(&self, other: Self) {
+        *self.newest.lock().await = other.newest.into_inner();
     }
 
     /// Makes `executor` the executor of the unfinished record `name`, and returns the stored recovery.
@@ -186,8 +196,8 @@ impl Records {
             if status.executor.as_deref() != Some(executor) {
                 return Err(JournalError::Lost(executed_by(name, status.executor.as_deref())));
             }
-            let (duration_seconds, renew_time) = (self.lease_s.unwrap_or_default(), MicroTime(Timestamp::now()));
-            status.claim = Some(ClaimStatus { duration_seconds, renew_time });
+            let duration_seconds = longest_s(&status, self.lease_s.unwrap_or_default());
+            status.claim = Some(ClaimStatus { duration_seconds, renew_time: MicroTime(Timestamp::now()) });
             Ok(Some(status))
         };
         let updated = update(&self.records, name, self.budget, change).await;

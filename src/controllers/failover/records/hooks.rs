@@ -2,7 +2,10 @@
 //! write. Their results are written only after the recovery has finished, so that they cannot cause conflicts for the
 //! recovery's own writes.
 
-use baton_client::records::translate::{event_of, read_event, recovery_of};
+use baton_client::records::{
+    hooks::{superseded_by, to_rerun},
+    translate::{event_of, read_event, recovery_of},
+};
 
 use super::{Records, update_error};
 use crate::{
@@ -73,13 +76,21 @@ pub fn status_of(ran: &HookRunState) -> HookStatus {
 pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<HookRunState>)> {
     let open = |hook: &HookStatus| matches!(hook.outcome, HookOutcome::Pending | HookOutcome::Running);
     let of = |record: &&MysqlFailover| {
-        record.spec.cluster_name == cluster && record.status.iter().any(|status| status.hooks.iter().any(open))
+        let is_open = record.status.iter().any(|status| status.hooks.iter().any(open));
+        record.spec.cluster_name == cluster && (is_open || !reruns(record, records).is_empty())
     };
     let with_runs = |record: &MysqlFailover| {
-        let runs = record.status.iter().flat_map(|status| &status.hooks).map(ran_of).collect();
+        let runs =
+            record.status.iter().flat_map(|status| &status.hooks).map(ran_of).chain(reruns(record, records)).collect();
         Some((recovery_of(record).ok()?, runs))
     };
     records.iter().filter(of).filter_map(with_runs).collect()
+}
+
+/// Returns the runs that a user has asked to repeat, unless the primary has changed again.
+fn reruns(record: &MysqlFailover, records: &[MysqlFailover]) -> Vec<HookRunState> {
+    let allowed = to_rerun(record).filter(|_| superseded_by(record, records).is_none());
+    allowed.map(|status| HookRunState::fresh(ran_of(status).run)).collect()
 }
 
 impl Records {

@@ -31,14 +31,24 @@ const SMALL_MAX: usize = 1 << 20;
 static LARGE: Semaphore = Semaphore::const_new(2);
 
 /// Reads the page of `request` and, unless `single_page` is set, the pages that it links to.
-pub(super) async fn read(request: Request, pointer: &str, single_page: bool) -> Result<Inventory, String> {
+pub(super) async fn read(
+    request: Request,
+    pointer: &str,
+    single_page: bool,
+    reader: Reader,
+) -> Result<Inventory, String> {
     let timed_out = |_| format!("reading all pages took longer than the limit of {} s", ALL_PAGES_LIMIT.as_secs());
-    timeout(ALL_PAGES_LIMIT, pages(request, pointer, single_page)).await.map_err(timed_out)?
+    timeout(ALL_PAGES_LIMIT, pages(request, pointer, single_page, reader)).await.map_err(timed_out)?
 }
 
-async fn pages(mut request: Request, pointer: &str, single_page: bool) -> Result<Inventory, String> {
+async fn pages(
+    mut request: Request,
+    pointer: &str,
+    single_page: bool,
+    mut reader: Reader,
+) -> Result<Inventory, String> {
     let mut url = Url::parse(&request.url).map_err(|error| format!("source.http.url is invalid: {error}"))?;
-    let (mut reader, mut warning, mut seen) = (Reader::default(), None, BTreeSet::new());
+    let (mut warning, mut seen) = (None, BTreeSet::new());
     let (mut bytes, mut total_rows, mut total_pages) = (0, 0, 0);
     let partial = loop {
         if !seen.insert(url.clone()) {

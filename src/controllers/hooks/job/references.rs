@@ -20,10 +20,10 @@ const COPY: &str = "BATON_PLAIN_";
 /// Defines the copies that are used.
 ///
 /// The container's `env` must begin with `event_vars`. A variable that has no shell syntax needs no copy.
-pub(super) fn make_plain(container: &mut Container, event_vars: &[(&'static str, String)]) {
-    let differs = |(name, value): &(&'static str, String)| {
+pub(super) fn make_plain(container: &mut Container, event_vars: &[(&str, String)]) {
+    let differs = |(name, value): &(&str, String)| {
         let copy = plain(value, SENTENCES.contains(name));
-        (copy != *value).then(|| ((*name).to_owned(), (*name, copy)))
+        (copy != *value).then(|| ((*name).to_owned(), ((*name).to_owned(), copy)))
     };
     let mut copies = Copies { by_name: event_vars.iter().filter_map(differs).collect(), used: BTreeMap::new() };
     for own in container.env.iter_mut().flatten().skip(event_vars.len()) {
@@ -49,7 +49,7 @@ pub(super) fn make_plain(container: &mut Container, event_vars: &[(&'static str,
 struct Copies {
     /// For each environment variable that holds shell syntax: the original hook variable, and its value without that
     /// syntax.
-    by_name: BTreeMap<String, (&'static str, String)>,
+    by_name: BTreeMap<String, (String, String)>,
     /// Names and values of the copies that are referenced.
     used: BTreeMap<String, String>,
 }

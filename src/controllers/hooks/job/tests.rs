@@ -9,7 +9,7 @@ use super::{
     },
     *,
 };
-use crate::testing::api_server::ApiServer;
+use crate::{controllers::hooks::spec::unsafe_shell_reference, testing::api_server::ApiServer};
 
 fn key() -> ClusterKey {
     ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() }
@@ -42,7 +42,7 @@ fn job_with(options: Option<PodOptions>, what: &Value, on: Event, template: Opti
     let (key, run) = (key(), Run { hook: "ask".to_owned(), on });
     let occasion = HookInvocation { key: &key, uid: "uid", record: "shop-7", mark: "7", run: &run };
     let event_vars = [("BATON_REASON", "$(BATON_RECORD)".to_owned())];
-    json!(jobs::job(&setup, &occasion.task(&hook(what), &event_vars, template)))
+    json!(jobs::job(&setup, &occasion.build(&hook(what), &event_vars, template)))
 }
 
 #[test]
@@ -176,6 +176,8 @@ async fn pod_template_gets_a_token_only_if_it_asks_for_one() {
 #[test]
 fn pod_options_apply_to_every_kind_of_hook() {
     let options = PodOptions {
+        placement: Default::default(),
+        waiting: 0,
         labels: parse(r#"{"sidecar.istio.io/inject": "false", "mysql.baton.dev/hook": "other"}"#).unwrap(),
         annotations: parse(r#"{"linkerd.io/inject": "disabled"}"#).unwrap(),
         security_context: Some(parse(r#"{"runAsUser": 1234}"#).unwrap()),
@@ -228,7 +230,7 @@ fn output(container: &Value, reason: &str) -> String {
     let template = serde_json::from_value(json!({ "spec": { "containers": [container] } })).unwrap();
     let kinds = [(json!({ "job": container }), None), (json!({ "podTemplateName": "own" }), Some(template))];
     let [of_job, of_template] = kinds.map(|(what, template)| {
-        let pod = match occasion.task(&hook(&what), &[("BATON_REASON", reason.to_owned())], template).work {
+        let pod = match occasion.build(&hook(&what), &[("BATON_REASON", reason.to_owned())], template).work {
             Work::HookContainer(pod) => *pod,
             Work::Owners(template) => template.spec.unwrap(),
             Work::Program(_) => panic!("{what}"),

@@ -112,6 +112,14 @@ impl ConsulKeys {
         Ok(server(&parent.key).or_else(|| server(&self.key)))
     }
 
+    /// Deletes the key and its subkeys.
+    pub(crate) async fn delete(&self, limit: Duration) -> Result<(), ConsulError> {
+        let delete = |part| json!({ "KV": { "Verb": "delete", "Key": format!("{}{part}", self.key) } });
+        let all = ["", "/hostname", "/port", "/ipv4", "/ipv6"].map(delete);
+        let response = self.request("PUT", "txn?", json!(all).to_string(), limit).await?;
+        if response.0 == 200 { Ok(()) } else { Err(self.refused(&response)) }
+    }
+
     /// Returns the keys for the primary `to`, with their values in Base64.
     async fn wanted(&self, to: &ServerAddr) -> Result<BTreeMap<String, String>, ConsulError> {
         let found = lookup_host((to.host(), to.port())).await;

@@ -107,12 +107,8 @@ impl DnsRoute {
     /// [`DnsError`]. If the response was lost, the name may have been updated anyway.
     pub async fn point_to(&self, host: &str, epoch: u64, limit: Duration) -> Result<bool, DnsError> {
         let work = async {
-            let (name, zone) = (parse_name(&self.name)?, parse_name(&self.zone)?);
-            if !zone.zone_of(&name) {
-                return Err(DnsError::Outside { name: self.name.clone(), zone: self.zone.clone() });
-            }
+            let (zone, name, epoch_name) = self.names()?;
             let wanted = Record::from_rdata(name.clone(), self.ttl_s, target(host)?);
-            let epoch_name = name.prepend_label("_baton").map_err(|error| DnsError::Name(self.name.clone(), error))?;
             let epoch_text = TXT::try_from(format!("{EPOCH}{epoch}"));
             let epoch_text = epoch_text.map_err(|error| DnsError::Name(self.name.clone(), error.to_string().into()))?;
             let epoch_record = Record::from_rdata(epoch_name.clone(), self.ttl_s, RData::TXT(epoch_text));
@@ -144,6 +140,35 @@ impl DnsRoute {
                 };
             }
         };
+        timeout(limit, work).await.unwrap_or_else(|_| Err(DnsError::Late(self.server.clone())))
+    }
+
+    /// Returns the zone, the name, and the name of its epoch record.
+    fn names(&self) -> Result<(Name, Name, Name), DnsError> {
+        let (name, zone) = (parse_name(&self.name)?, parse_name(&self.zone)?);
+        if !zone.zone_of(&name) {
+            return Err(DnsError::Outside { name: self.name.clone(), zone: self.zone.clone() });
+        }
+        let epoch_name = name.prepend_label("_baton").map_err(|error| DnsError::Name(self.name.clone(), error))?;
+        Ok((zone, name, epoch_name))
+    }
+
+    /// Checks that the server would accept an update, and changes nothing.
+    pub(crate) async fn verify(&self, limit: Duration) -> Result<(), DnsError> {
+        let (zone, name, epoch_name) = self.names()?;
+        self.send(permission_check(zone, &name, &epoch_name)?, limit).await
+    }
+
+    /// Deletes the name's addresses and its epoch record.
+    pub(crate) async fn delete(&self, limit: Duration) -> Result<(), DnsError> {
+        let (zone, name, epoch_name) = self.names()?;
+        let mut message = empty_update(zone);
+        add_deletions(&mut message, &name, &epoch_name);
+        self.send(message, limit).await
+    }
+
+    async fn send(&self, message: Message, limit: Duration) -> Result<(), DnsError> {
+        let work = async { Session::open(self, limit).await?.request(message).await.map(drop) };
         timeout(limit, work).await.unwrap_or_else(|_| Err(DnsError::Late(self.server.clone())))
     }
 
@@ -229,16 +254,20 @@ fn update(zone: Name, wanted: &Record, known: &[Record], epoch_record: &Record) 
         // RFC 2136, 2.4.2: require that the RRset has exactly these records.
         message.add_pre_requisite(Record::from_rdata(record.name.clone(), 0, record.data.clone()));
     }
-    let address_sets = ADDRESS_TYPES.into_iter().map(|kind| (&wanted.name, kind));
-    for (name, kind) in address_sets.chain([(&epoch_record.name, RecordType::TXT)]) {
+    add_deletions(&mut message, &wanted.name, &epoch_record.name);
+    message.add_update(wanted.clone());
+    message.add_update(epoch_record.clone());
+    message
+}
+
+fn add_deletions(message: &mut Message, name: &Name, epoch_name: &Name) {
+    let address_sets = ADDRESS_TYPES.into_iter().map(|kind| (name, kind));
+    for (name, kind) in address_sets.chain([(epoch_name, RecordType::TXT)]) {
         // RFC 2136, 2.5.2: delete an RRset.
         let mut deleted = Record::update0(name.clone(), 0, kind);
         deleted.dns_class = DNSClass::ANY;
         message.add_update(deleted);
     }
-    message.add_update(wanted.clone());
-    message.add_update(epoch_record.clone());
-    message
 }
 
 fn signer(key: &Key) -> Result<TSigner, DnsError> {

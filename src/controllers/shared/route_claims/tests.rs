@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::controllers::model::routes::external_routes;
 
 fn key(namespace: &str) -> ClusterKey {
     ClusterKey { namespace: namespace.to_owned(), name: "shop".to_owned() }

@@ -16,6 +16,8 @@ use crate::v1alpha1::common::Duration;
 #[x_kube(validation = ("[has(self.http), has(self.sql), has(self.dns), has(self.job), has(self.podTemplateName)].filter(given, given).size() == 1", "a hook must have exactly one of http, sql, dns, job and podTemplateName"))]
 #[x_kube(validation = ("has(self.events) != has(self.on)", "a hook must have exactly one of events and on; prefer events, because YAML reads an unquoted on as true"))]
 #[x_kube(validation = ("!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))", "a dns hook must set dns.rfc2136.name, and may run only on PostPrimaryFailover and PostSwitchover, because other events have no new primary"))]
+#[x_kube(validation = ("!has(self.whenUnreachable) || has(self.http) || has(self.sql)", "whenUnreachable applies only to http and sql hooks"))]
+#[x_kube(validation = ("!has(self.prestart) || !self.prestart || has(self.podTemplateName) || has(self.job) && has(self.job.command)", "prestart needs job.command or podTemplateName; http, sql and dns hooks use a waiting Job without it"))]
 pub struct Hook {
     /// Name of the hook, unique in this MysqlCluster.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
@@ -40,6 +42,16 @@ pub struct Hook {
     /// hook fails. Ignore (default): Baton does not wait, and only reports a failure.
     #[serde(default)]
     pub failure_policy: FailurePolicy,
+
+    /// Effect of a service that does not answer an http or sql hook. Abort (default): the hook fails. Ignore: the hook
+    /// passes if it gets no connection, no answer within half of its timeout, or HTTP 502, 503 or 504.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when_unreachable: Option<FailurePolicy>,
+
+    /// If true, the pod of a job or podTemplateName hook is started in advance, and runs the command for each event.
+    /// Needs the chart value jobs.waiting. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prestart: Option<bool>,
 
     /// If true (default), later hooks of the same event start only after this one has finished.
     #[serde(default = "yes")]
@@ -124,7 +136,8 @@ pub enum FailurePolicy {
 #[serde(rename_all = "camelCase")]
 pub struct HttpHook {
     /// URL of the request. $(NAME) is replaced by the hook variable NAME, for example $(BATON_CLUSTER).
-    #[schemars(length(min = 1, max = 2048), regex(pattern = r"^https?://"))]
+    /// $(secret.KEY) is replaced by a key of secretName, also in headers and body. It can hold the whole URL.
+    #[schemars(length(min = 1, max = 2048), regex(pattern = r"^(https?://|[$][(]secret[.])"))]
     pub url: String,
 
     /// HTTP method: GET, POST (default), PUT, PATCH or DELETE.
@@ -143,8 +156,13 @@ pub struct HttpHook {
     #[schemars(length(max = 16384))]
     pub body: Option<String>,
 
-    /// Name of a Secret in this namespace whose entries are sent as headers. The key ca.crt is not sent: it holds the
-    /// only CA to trust.
+    /// Regular expression that the body of the response must match, for example "errcode":\s*0. Default: any body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    pub expect: Option<String>,
+
+    /// Name of a Secret in this namespace. Its entries are sent as headers, unless the request uses $(secret.KEY). The
+    /// key ca.crt is not sent: it holds the only CA to trust.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
@@ -163,7 +181,8 @@ pub struct SqlHook {
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 
-    /// SQL statement, with a ? placeholder for each parameter.
+    /// SQL statement, with a ? placeholder for each parameter. The hook fails if a row of the result has a column named
+    /// veto that is not NULL, empty or 0. That value is the message.
     #[schemars(length(min = 1, max = 16384))]
     pub statement: String,
 

@@ -66,6 +66,11 @@ pub struct Routing {
     /// Consul keys in which Baton publishes the primary's address, in the layout that orchestrator uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul: Option<Consul>,
+
+    /// If true, a MysqlFleet that prunes this cluster also deletes its DNS names and Consul keys, unless they point to
+    /// another cluster. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_when_pruned: Option<bool>,
 }
 
 /// Settings of a Service that Baton creates.

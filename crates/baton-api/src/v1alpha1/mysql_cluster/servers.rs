@@ -40,6 +40,12 @@ pub struct Server {
     #[schemars(range(min = 1, max = 65535))]
     pub port: u16,
 
+    /// Address at which replicas reach this server, if they replicate over a network of their own: a host, or
+    /// host:port. Default: host and port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 262))]
+    pub replication_address: Option<String>,
+
     /// Zone (failure domain) of the server. Used by promotion rules, promotion.within and durability.zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]

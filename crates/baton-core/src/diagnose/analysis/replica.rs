@@ -48,8 +48,17 @@ pub(super) fn rejecting_new_connections(addr: &ServerAddr, seen: &Observation) -
 /// Diagnoses a server on which Baton's account lacks a privilege that a failover step needs.
 pub(super) fn missing_privileges(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     let lacks: Vec<&str> = seen.lacks.iter().chain(&seen.setup.optional_rights).map(String::as_str).collect();
-    let description = || format!("does not grant Baton's account these privileges: {}", lacks.join(", "));
-    (!lacks.is_empty())
+    let schemas = || seen.setup.missing_schemas.iter().map(|grant| grant.describe());
+    let global = (!lacks.is_empty()).then(|| lacks.join(", "));
+    let names: Vec<_> =
+        global.clone().into_iter().chain(schemas().map(|(grant, aim)| format!("{grant} {aim}"))).collect();
+    let grants = global.map(|global| format!("{global} ON *.*")).into_iter().chain(schemas().map(|it| it.0.to_owned()));
+    let statements: String =
+        grants.filter_map(|it| Some(format!(" GRANT {it} TO {};", seen.setup.account.as_ref()?))).collect();
+    let fix = if statements.is_empty() { "" } else { "; on the primary, run" };
+    let description =
+        || format!("does not grant Baton's account these privileges: {}{fix}{statements}", names.join("; "));
+    (!names.is_empty())
         .then(|| Analysis::new(Code::MissingRights, addr, vec![Evidence::new(addr, seen.at, description())]))
 }
 

@@ -169,8 +169,9 @@ impl Machine {
             return (Action::SetReadOnly, ACTION_MS);
         }
         let back = probe.is_some_and(|probe| {
-            // The epoch write removes the channel.
-            let reset = probe.channels.is_empty() && self.rolls_back_late();
+            // The epoch write removes the channel, and so does a change of the candidate.
+            let changed = self.record.left().next().is_some() && self.chosen_servers().any(|chosen| chosen == addr);
+            let reset = probe.channels.is_empty() && (self.rolls_back_late() || changed);
             (reset || self.is_repointed(probe) || self.points_at_former_addr(probe))
                 && self.errant_transactions(probe).is_empty()
         });

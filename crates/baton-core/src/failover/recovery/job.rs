@@ -10,7 +10,18 @@ use super::{
     machine::{Effect, Gate, Machine, RETRY_MS, Stage},
     member::Member,
 };
-use crate::model::{observation::Observation, policy::Within};
+use crate::{
+    failover::hook::gates,
+    model::{
+        observation::{Facts, Observation},
+        policy::Within,
+    },
+};
+
+/// Time within which a Job is expected to have measured the replicas' lag, in seconds.
+const JOB_DELAY_S: f64 = 30.0;
+/// The same after a hook that can veto.
+const VETO_DELAY_S: f64 = 120.0;
 
 /// Point at which the leader hands a recovery off to a Job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +79,7 @@ impl Machine {
     /// filters belong to the cluster, or the fact that commits hang.
     #[must_use]
     pub fn record_suffices_for_job(&self) -> bool {
-        let has_query_results = |member: &Member| member.probe.as_ref().is_some_and(|probe| probe.facts.decide());
+        let has_query_results = |member: &Member| member.probe.as_ref().is_some_and(|it| self.needs_results(&it.facts));
         let has_foreign_setup = |probe: &Observation| !probe.outside.channels.is_empty() || !probe.filters().is_empty();
         if self
             .members
@@ -88,6 +99,21 @@ impl Machine {
         let anywhere = self.policy.promotion.within == Within::Anywhere;
         let placed = old.facts.zone.is_some() || old.facts.region.is_some();
         self.record.old_primary_set.is_some() && old.channels.is_empty() && (anywhere || !placed)
+    }
+
+    /// Checks whether the choice depends on query results that a Job could not get again. A Job repeats the lag query,
+    /// but a heartbeat's lag grows while the primary is down, so that must not be able to reach `promotion.maxLag`.
+    fn needs_results(&self, facts: &Facts) -> bool {
+        let down_ms = self.clock.stage_since.since_ms(self.clock.first_sign);
+        let delay_s = match () {
+            // The time of the request says nothing about how long the primary has been down.
+            () if self.record.cause.is_forced() => f64::INFINITY,
+            () if self.record.hooks.iter().any(|run| gates(&self.policy.hooks, run)) => VETO_DELAY_S,
+            () => JOB_DELAY_S,
+        };
+        let growth_s = f64::from(u32::try_from(down_ms / 1000).unwrap_or(u32::MAX)) + delay_s;
+        let lags = facts.lag_s.zip(self.policy.promotion.max_lag_s);
+        lags.is_some_and(|(lag_s, max_s)| lag_s + growth_s >= max_s) || Facts { lag_s: None, ..facts.clone() }.decide()
     }
 
     /// Checks whether the recovery was handed off to a Job. The recovery is unfinished, but this state machine does

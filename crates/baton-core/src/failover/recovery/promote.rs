@@ -89,6 +89,9 @@ impl Machine {
         if !self.advance_catch_up(gate, effects) || self.rotate_chosen_binlog(gate, effects) {
             return;
         }
+        if self.detach_from_abandoned_choice(gate, effects) {
+            return;
+        }
         if holds(Rule::AckersFirst) {
             self.repoint_semi_sync_replicas(gate, effects);
         }

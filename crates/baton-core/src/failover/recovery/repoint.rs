@@ -7,7 +7,7 @@ use super::{
     Recovery,
     machine::{ACTION_MS, Effect, Gate, Machine},
     member::FAILURES_MAX,
-    promote::source_side_off,
+    promote::{PromotionStep, source_side_off},
 };
 use crate::{
     failover::candidate,
@@ -82,6 +82,26 @@ impl Machine {
             (None, None) => (Action::Repoint { source: new_primary, semi_sync: acks }, ACTION_MS.saturating_mul(2)),
         };
         self.act(gate, addr, action, timeout_ms, effects);
+    }
+
+    /// Removes the chosen server's channel to a server that was chosen before, which is about to become its replica.
+    /// Each would otherwise have the other as its source until the promotion ends. Returns whether to wait for that.
+    pub(super) fn detach_from_abandoned_choice(&mut self, gate: Gate, effects: &mut Vec<Effect>) -> bool {
+        let Some(chosen) = self.record.new_primary.clone() else { return false };
+        let Some(probe) = self.members.get(&chosen).filter(|it| it.failures == 0).and_then(|it| it.probe.as_ref())
+        else {
+            return false;
+        };
+        let mut sources = probe.channels.iter().filter_map(|channel| channel.source.as_ref());
+        let due = self.promotion.step == PromotionStep::Drain
+            && sources.any(|source| self.record.left().any(|left| left == source))
+            && self.drained(&chosen)
+            // The channel's account is lost with it, and is needed again if this choice is abandoned too.
+            && (self.policy.replication_account || !probe.no_account);
+        if due {
+            self.act(gate, &chosen, Action::ForgetSource, ACTION_MS, effects);
+        }
+        due
     }
 
     /// Returns why a stopped replica cannot replicate from the new primary.

@@ -65,3 +65,24 @@ pub struct AccountEntry {
     /// Whether a replica has been connected with this user name since before the password was last changed.
     pub changed_since_login: bool,
 }
+
+/// A grant on a schema. Baton fails over without it, but skips a part of its work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SchemaGrant {
+    /// Reading `performance_schema`.
+    PerformanceSchema,
+    /// Writing the tables of the schema `baton`.
+    Baton,
+}
+
+impl SchemaGrant {
+    /// Returns the privileges as in a `GRANT` statement, and what Baton needs them for.
+    pub(crate) fn describe(self) -> (&'static str, &'static str) {
+        match self {
+            Self::PerformanceSchema => {
+                ("SELECT ON performance_schema.*", "to see heartbeats, locks and semi-sync ACKs")
+            }
+            Self::Baton => ("CREATE, SELECT, INSERT ON baton.*", "to store the epoch"),
+        }
+    }
+}

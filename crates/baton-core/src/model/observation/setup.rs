@@ -82,6 +82,18 @@ pub struct Setup {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounts: Option<Vec<AccountEntry>>,
+    /// The IP addresses to which the server's host name resolves for Baton.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub ip_addresses: BTreeSet<String>,
+    /// Baton's account, as a `GRANT` statement must name it.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
+    /// The grants on schemas that Baton's account lacks.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_schemas: Vec<super::SchemaGrant>,
 }
 
 /// Baton's use of `sync_binlog` to speed up a replica that applies a backlog (design.md, "Failing over", 13).
@@ -117,6 +129,10 @@ pub struct ChannelSetup {
     pub source_server_id: Option<u32>,
     /// The channel checks the host name in the source's certificate.
     pub verifies_host: bool,
+    /// Whether the channel names its source by that server's replication address. `Channel::source` is then Baton's.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub uses_replication_address: bool,
     /// Filters of this channel.
     pub filters: Filters,
 }

@@ -43,6 +43,10 @@ pub struct Scope {
     pub presumed_filters: Filters,
     /// Replication accounts that some server accepts: the user, and whether the account is the Secret's.
     pub accepted_logins: BTreeSet<(String, bool)>,
+    /// The address at which replicas reach a member, for the members that have one of their own.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub replication_addresses: BTreeMap<ServerAddr, ServerAddr>,
 }
 
 impl Scope {
@@ -76,6 +80,7 @@ impl Scope {
     /// Moves the channels and transactions that are not the cluster's into `seen.outside`. Applying the same or a newer
     /// scope to the observation again is safe.
     pub fn apply(&self, addr: &ServerAddr, seen: &mut Observation) {
+        self.translate_replication_addresses(seen);
         self.split_channels(addr, seen);
         self.split_transactions(addr, seen);
         // An observation from an older recording has only `Channel::filtered` and no filter rules. Keep that flag as it
@@ -86,6 +91,30 @@ impl Scope {
         }
         for login in &mut seen.setup.logins {
             login.accepted_elsewhere = self.accepted_logins.contains(&(login.user.clone(), login.from_secret));
+        }
+    }
+
+    /// Returns the address that a replica's channel to `member` must have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replication_address<'a>(&'a self, member: &'a ServerAddr) -> &'a ServerAddr {
+        self.replication_addresses.get(member).unwrap_or(member)
+    }
+
+    /// Replaces the members' replication addresses with Baton's, so that each server has one name in all decisions.
+    fn translate_replication_addresses(&self, seen: &mut Observation) {
+        for (member, address) in &self.replication_addresses {
+            let channels = seen.channels.iter_mut().chain(&mut seen.outside.channels);
+            for channel in channels.filter(|channel| channel.source.as_ref() == Some(address)) {
+                (channel.source, channel.setup.uses_replication_address) = (Some(member.clone()), true);
+            }
+            if let Some(test) = seen.setup.source_test.as_mut().filter(|test| test.source.as_ref() == Some(address)) {
+                test.source = Some(member.clone());
+            }
+            let replicas = seen.downstream.iter_mut().chain(seen.setup.registered.iter_mut().flatten());
+            for replica in replicas.filter(|replica| replica.host == address.host()) {
+                member.host().clone_into(&mut replica.host);
+            }
         }
     }
 

@@ -86,7 +86,10 @@ impl Snapshot {
         let accepted = self.observations().flat_map(|(_, seen)| &seen.setup.logins).filter(|it| it.refusal.is_none());
         let feeds = self.workload.feeds.iter().filter(|source| !self.is_member(source));
         let acts = policy.failover.mode == Mode::Automatic && !policy.paused;
+        let addresses = policy.servers.iter();
+        let addresses = addresses.filter_map(|(addr, facts)| Some((addr.clone(), facts.replication_address.clone()?)));
         Scope {
+            replication_addresses: addresses.collect(),
             primary: self.primary.clone(),
             owns: acts && primary.is_none_or(|seen| seen.setup.other_owner.is_none()),
             feeds: feeds.cloned().collect(),

@@ -41,6 +41,7 @@ impl Plan<'_> {
             (Reason::TooManyConnections, Self::full),
             (Reason::NoNewConnections, Self::unconnectable),
             (Reason::Checking, Self::unchecked),
+            (Reason::LoginUnverified, Self::unverified_address),
             (Reason::LoginUnverified, Self::unverified_login),
         ];
         checks.into_iter().find_map(|(reason, check)| Some((reason, check(self)?)))
@@ -104,15 +105,17 @@ impl Plan<'_> {
         let mut needed = [self.chosen].into_iter().chain(self.semi_sync_replicas()).chain(self.old);
         let (addr, seen) = needed.find(|(_, seen)| !seen.lacks.is_empty())?;
         let rights = seen.lacks.join(", ");
+        let grantee =
+            seen.setup.account.as_ref().map_or_else(|| "for that account".to_owned(), |it| format!("TO {it};"));
         Some(format!(
             "a failover would choose {}, but Baton's account lacks privileges on {addr}; run GRANT {rights} ON *.* \
-             for that account",
+             {grantee}",
             self.chosen.0
         ))
     }
 
     /// The other replicas that a failover would repoint. They replicate, or were stopped without an error.
-    fn followers(&self) -> impl Iterator<Item = (&ServerAddr, &Observation)> {
+    pub(super) fn followers(&self) -> impl Iterator<Item = (&ServerAddr, &Observation)> {
         let sound = |channel: &Channel| {
             channel.applier_error.is_none() && channel.receiver_error.as_ref().is_none_or(no_connection)
         };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baton_core::model::observation::FailureKind;
 use mysql_async::Row;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -10,13 +11,12 @@ use super::super::{
     remaining_ms,
 };
 use crate::{
-    dialect::{promotion, semi_sync},
+    dialect::{probe::Part, promotion, semi_sync},
     error::SessionError,
     probe::holder,
     rows::Named,
     session::Session,
 };
-use baton_core::model::observation::FailureKind;
 
 /// Time after the action's deadline during which `offline_mode = ON` still takes effect. A hung server that resumes
 /// within this time rejects its clients, even if the operator's leader has changed.
@@ -180,7 +180,8 @@ impl ActionContext<'_> {
         // Take the full probe while clients can still write. Once they are blocked, there is only time for quick
         // probes.
         self.probe().await?;
-        let holders = promotion::holders(self.version(), self.main.session.performance_schema);
+        let is_denied = self.main.cache.denied.iter().any(|part| matches!(part, Part::Locks | Part::Dumps));
+        let holders = promotion::holders(self.version(), self.main.session.performance_schema && !is_denied);
         let rows = self.query("the query for long-running writes", holders).await?;
         if let Some(holder) = rows.iter().find_map(holder) {
             return Err(Failed::Precondition(holder.to_string()));

@@ -65,11 +65,11 @@ async fn all_pages_are_read_with_the_credentials() {
         _ => json!({ "count": 3, "next": null, "results": [{ "name": "c", "host": "192.0.2.31" }] }).to_string(),
     })
     .await;
-    let inventory = read(request(&web.origin), "/results", false).await.unwrap();
+    let inventory = read(request(&web.origin), "/results", false, Reader::default()).await.unwrap();
     assert_eq!((names(&inventory), &inventory.partial), (vec!["a", "b", "c"], &None));
     assert_eq!(*web.tokens.lock().unwrap(), ["secret", "secret"]);
 
-    let inventory = read(request(&web.origin), "/results", true).await.unwrap();
+    let inventory = read(request(&web.origin), "/results", true, Reader::default()).await.unwrap();
     assert_eq!((names(&inventory), &inventory.partial), (vec!["a", "b"], &None));
 }
 
@@ -80,7 +80,7 @@ async fn link_headers_are_followed_and_a_cluster_can_span_pages() {
         ([("link", link)], json!([{ "name": "shop", "host": format!("192.0.2.{page}") }]).to_string())
     })
     .await;
-    let inventory = read(request(&web.origin), "", false).await.unwrap();
+    let inventory = read(request(&web.origin), "", false, Reader::default()).await.unwrap();
     assert_eq!((inventory.clusters["shop"].servers.len(), inventory.partial), (3, None));
 }
 
@@ -89,7 +89,7 @@ async fn a_link_to_another_origin_is_not_followed() {
     let other = serve(|_, _| "{}").await;
     let first = PAGED.replace("http://192.0.2.50", &other.origin);
     let web = serve(move |_, _| first.clone()).await;
-    let why = read(request(&web.origin), "/results", false).await.unwrap().partial.unwrap();
+    let why = read(request(&web.origin), "/results", false, Reader::default()).await.unwrap().partial.unwrap();
     assert!(why.starts_with(&format!("the next page is at {},", other.origin)), "{why}");
     assert!(other.tokens.lock().unwrap().is_empty());
 }
@@ -103,7 +103,10 @@ async fn a_list_that_announces_more_than_it_returns_is_partial() {
     ] {
         let body = json!({ key: value, "items": [{ "name": "a", "host": "192.0.2.11" }] }).to_string();
         let web = serve(move |_, _| body.clone()).await;
-        assert_eq!(read(request(&web.origin), "/items", false).await.unwrap().partial.as_deref(), Some(why));
+        assert_eq!(
+            read(request(&web.origin), "/items", false, Reader::default()).await.unwrap().partial.as_deref(),
+            Some(why)
+        );
     }
 }
 
@@ -111,11 +114,11 @@ async fn a_list_that_announces_more_than_it_returns_is_partial() {
 async fn a_failing_page_or_a_loop_fails_the_whole_read() {
     let web =
         serve(|origin, page| if page == 1 { PAGED.replace("http://192.0.2.50", origin) } else { "<html>".into() });
-    let error = read(request(&web.await.origin), "/results", false).await.unwrap_err();
+    let error = read(request(&web.await.origin), "/results", false, Reader::default()).await.unwrap_err();
     assert!(error.starts_with("page 2: the response is not valid JSON"), "{error}");
 
     let web = serve(|origin, _| PAGED.replace("http://192.0.2.50", origin)).await;
-    let error = read(request(&web.origin), "/results", false).await.unwrap_err();
+    let error = read(request(&web.origin), "/results", false, Reader::default()).await.unwrap_err();
     assert_eq!(error, "page 2 links to a page that was read already");
 }
 
@@ -123,7 +126,7 @@ async fn a_failing_page_or_a_loop_fails_the_whole_read() {
 async fn the_limit_on_rows_covers_all_pages() {
     let web =
         serve(|_, page| json!({ "next": format!("?page={}", page + 1), "rows": vec![json!({}); 4000] }).to_string());
-    let error = read(request(&web.await.origin), "/rows", false).await.unwrap_err();
+    let error = read(request(&web.await.origin), "/rows", false, Reader::default()).await.unwrap_err();
     assert!(error.starts_with("page 3: the inventory has more than the limit of 10000 rows"), "{error}");
 }
 
@@ -131,7 +134,7 @@ async fn the_limit_on_rows_covers_all_pages() {
 async fn the_charset_of_the_response_is_used() {
     let body = b"[{\"name\": \"a\", \"host\": \"192.0.2.11\", \"zone\": \"Z\xfcrich\"}]";
     let web = serve(move |_, _| ([("content-type", "application/json; charset=ISO-8859-1")], body.to_vec())).await;
-    let inventory = read(request(&web.origin), "", false).await.unwrap();
+    let inventory = read(request(&web.origin), "", false, Reader::default()).await.unwrap();
     assert_eq!(inventory.clusters["a"].servers[0].zone.as_deref(), Some("Zürich"));
     assert_eq!(inventory.warnings, Vec::<String>::new());
 }
@@ -146,7 +149,7 @@ async fn a_response_of_100_mb_is_refused_before_its_body_arrives() {
         stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n").await.unwrap();
         stream
     };
-    let (result, _stream) = tokio::join!(read(request, "/rows", false), headers_only);
+    let (result, _stream) = tokio::join!(read(request, "/rows", false, Reader::default()), headers_only);
     assert!(result.unwrap_err().contains("limit of 16 MiB"));
 }
 
@@ -154,5 +157,5 @@ async fn a_response_of_100_mb_is_refused_before_its_body_arrives() {
 async fn an_endless_response_is_refused_at_the_limit() {
     let chunk = || Ok::<_, std::io::Error>(vec![b' '; 1 << 16]);
     let web = serve(move |_, _| Body::from_stream(futures::stream::repeat_with(chunk))).await;
-    assert!(read(request(&web.origin), "", false).await.unwrap_err().contains("limit of 16 MiB"));
+    assert!(read(request(&web.origin), "", false, Reader::default()).await.unwrap_err().contains("limit of 16 MiB"));
 }

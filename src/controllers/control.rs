@@ -1,4 +1,6 @@
-//! Client of the control port of instance managers, archivers, backup Jobs and proxies.
+//! Client of the control port of instance managers, archivers, backup Jobs, waiting Jobs and proxies.
+
+pub(crate) mod issuer;
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -40,13 +42,17 @@ impl Managers {
 
     /// Reads the identity from the cluster's Secret.
     pub(crate) async fn of(client: &Client, key: &ClusterKey) -> Result<Self, String> {
-        let secrets: Api<Secret> = Api::namespaced(client.clone(), &key.namespace);
-        let secret = fetch(&secrets, &names::manager_secret(&key.name)).await.map_err(|error| error.to_string())?;
+        Self::read(&Api::namespaced(client.clone(), &key.namespace), &names::manager_secret(&key.name)).await
+    }
+
+    /// Reads the identity from the Secret `name`.
+    pub(crate) async fn read(secrets: &Api<Secret>, name: &str) -> Result<Self, String> {
+        let secret = fetch(secrets, name).await.map_err(|error| error.to_string())?;
         let read = |name| secret.bytes(name).map_err(|error| error.to_string());
         Self::new(&read("ca.crt")?, &read("tls.crt")?, &read("tls.key")?)
     }
 
-    pub(super) async fn report(&self, server: &ServerAddr) -> Result<Report, String> {
+    pub(crate) async fn report(&self, server: &ServerAddr) -> Result<Report, String> {
         self.request(server, Method::GET, protocol::REPORT, String::new(), REPORT_TIMEOUT).await
     }
 

@@ -1,0 +1,74 @@
+//! The operator's requests to a waiting Job. Each can be repeated.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Raise this with every change. It is a part of a pool's identity, so both sides always have the same version.
+pub(crate) const VERSION: u32 = 1;
+
+pub(crate) const HEARTBEAT: &str = "/heartbeat";
+pub(crate) const FAILOVER: &str = "/failover";
+pub(crate) const HOOK: &str = "/hook";
+
+/// Longest time for which a Job delays its response until a hook has ended.
+pub(crate) const LONG_POLL: Duration = Duration::from_millis(300);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Heartbeat {
+    /// Whether the Job must take no more work, and end when it has none.
+    pub(crate) retire: bool,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Status {
+    /// The time on the Job's monotonic clock, in milliseconds.
+    pub(crate) now_ms: u64,
+    /// Whether the Job has executed failovers and has been idle for a while, so that it is due to be replaced.
+    pub(crate) spent: bool,
+    /// Whether the Job takes no more work.
+    pub(crate) closing: bool,
+}
+
+/// The announcement of a failover. It gives the Job no right to act; only the executor lease does.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Failover {
+    pub(crate) cluster: String,
+    /// Name of the MysqlFailover, which may not exist yet.
+    pub(crate) record: String,
+    /// Whether the leader has delegated the record.
+    pub(crate) delegated: bool,
+    /// The time that the operator currently allows for slow responses of the API server, in milliseconds.
+    pub(crate) allowance_ms: u64,
+}
+
+/// A request for the state of one attempt of a hook.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Attempt {
+    /// Every leader derives the same identifier, and a Job runs each at most once.
+    pub(crate) id: String,
+    /// The command to start if the Job does not know the attempt.
+    pub(crate) command: Option<Command>,
+}
+
+/// A process to run. As in a container, `$(NAME)` and `$$` are expanded in all texts.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Command {
+    /// The program and its first arguments. If empty, the program is Baton.
+    pub(crate) command: Vec<String>,
+    pub(crate) args: Vec<String>,
+    pub(crate) env: Vec<(String, String)>,
+    pub(crate) timeout_ms: u64,
+    /// The last time on the Job's clock at which it may start. A Job that was frozen must not call a hook late.
+    pub(crate) start_by_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Progress {
+    /// The Job has not started the attempt.
+    Unknown,
+    Running,
+    /// The attempt has succeeded, with the end of its output.
+    Succeeded(String),
+    Failed(String),
+}

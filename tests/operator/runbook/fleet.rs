@@ -1,0 +1,89 @@
+//! Runs manifests/examples/runbook.yaml, with the account that orchestrator needs.
+
+use std::fs;
+
+use baton::testing::{
+    name_server::{KEY, NameServer},
+    servers::Server,
+    topology::Topology,
+    wait::equal,
+};
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::{
+    servers::orchestrator_account,
+    site::{Site, assert_contains},
+};
+use crate::{
+    fixture::{API_SERVER, root, servers, servers_apart},
+    hooks::secret,
+};
+
+async fn apply_example(site: &Site, platform: &Server, dns: &NameServer, pay: &Topology) {
+    let read = |name: &str| fs::read_to_string(root().join("manifests/examples").join(name)).unwrap();
+    let rows = pay.servers.iter().map(|it| format!("('Pay_1', '{}', {})", it.addr().host(), it.addr().port()));
+    let inventory = format!(
+        "INSERT INTO app.servers VALUES {}, ('other', '127.0.0.1', 1); \
+         INSERT INTO app.clusters VALUES ('Pay_1', 'Retail', TRUE, 'dba'), ('other', 'Retail', FALSE, NULL); \
+         INSERT INTO app.domains VALUES ('Pay_1', 'a.db.example'), ('Pay_1', 'b.db.example'), ('other', 'c.db.example')",
+        rows.collect::<Vec<_>>().join(", ")
+    );
+    for statement in (read("runbook.sql").replace("TABLE ", "TABLE app.") + &inventory).split(';') {
+        platform.query(statement).await.unwrap();
+    }
+    let (fixture, port) = (&site.fixture, platform.addr().port().to_string());
+    secret(
+        fixture,
+        "platform",
+        json!({ "host": "127.0.0.1", "port": port, "username": "app", "password": "app", "database": "app" }),
+    )
+    .await;
+    secret(fixture, "tsig", json!({ "name": KEY[0], "algorithm": KEY[1], "secret": KEY[2] })).await;
+    secret(fixture, "chat", json!({ "url": format!("{}/chat", site.url) })).await;
+    let fleet =
+        read("runbook.yaml").replace("192.0.2.53:53", dns.addr()).replace("http://monitoring.example", &site.url);
+    fixture.kubernetes.apply("MysqlFleet", serde_saphyr::from_str(&fleet.replace("1h", "1s")).unwrap()).await.unwrap();
+}
+
+#[tokio::test]
+async fn runbook_goes_from_the_inventory_to_the_chat_message() {
+    let _shared = API_SERVER.read().await;
+    let (site, dns) = (Site::start("runbook", "1").await, NameServer::start().await.unwrap());
+    let (fixture, mut pay, platform) = (&site.fixture, servers_apart().await, servers(0, &[]).await);
+    let platform = &platform.servers[0];
+    orchestrator_account(fixture, &pay).await;
+    pay.servers[0].query("GRANT SYSTEM_USER ON *.* TO orchestrator@'127.%'").await.unwrap();
+    apply_example(&site, platform, &dns, &pay).await;
+    let fleet = async || fixture.kubernetes.get("MysqlFleet", "runbook").await.unwrap().unwrap().data["status"].take();
+    fixture.until("one protected cluster", async || equal(&fleet().await["protected"], &1)).await;
+    assert_contains(&fleet().await["unprotected"], &["other: "]);
+    assert_eq!(fixture.cluster("pay-1").await.labels()["example.com/business-line"], "Retail");
+    site.ready_jobs(2).await;
+    assert!(site.plugin("hooks test pay-1 --timeout 2m").await.0);
+
+    let vetoed = fixture.ask("MysqlSwitchover", "vetoed", json!({ "clusterName": "pay-1" })).await;
+    assert_contains(&vetoed, &["vetoed by hook pre-check: locked by dba"]);
+    platform.query("UPDATE app.clusters SET locked_by = NULL").await.unwrap();
+    for (name, to) in [("there", 1), ("back", 0)] {
+        fixture.switch_over(name, json!({ "clusterName": "pay-1", "to": pay.servers[to].addr().to_string() })).await;
+    }
+    site.finished("pay-1-epoch-2").await;
+
+    // The account cannot write `baton.epoch`, so only the DNS zone knows the epoch when the fleet creates the cluster again.
+    fixture.kubernetes.delete("MysqlCluster", "pay-1").await.unwrap();
+    fixture.until("the epoch of the route", async || fixture.log().contains("continuing from the epoch")).await;
+    fixture.condition("pay-1", "FailoverReady", "True", "Ready").await;
+    fixture.until("the epoch", async || equal(&fixture.cluster("pay-1").await.data["status"]["epoch"], &2)).await;
+    pay.servers[0].crash().unwrap();
+    let record = site.finished("pay-1-epoch-3").await;
+    let new = record["newPrimary"].as_str().unwrap();
+    assert_contains(site.received("/chat").last().unwrap(), &[&format!("Retail Pay_1: PostFailover {new}")]);
+    assert_eq!(platform.value("SELECT COUNT(*) FROM app.jobs").await.unwrap(), "4", "{record:#}");
+    assert!(site.own_jobs().await.is_empty());
+    let names = || ["a.db.example", "b.db.example"].map(|name| dns.records(name).concat());
+    fixture.until("both names", async || names().iter().all(|it| it.contains(new.split(':').next().unwrap()))).await;
+
+    platform.query("DELETE FROM app.clusters WHERE name = 'Pay_1'").await.unwrap();
+    fixture.until("the retired names are gone", async || equal(&names().concat(), "")).await;
+}

@@ -1,0 +1,74 @@
+//! Tests waiting Jobs that work, die and freeze, and a leader that dies beside them.
+
+use serde_json::{Value, json};
+
+use super::site::{Site, assert_contains};
+use crate::{
+    fixture::{API_SERVER, servers},
+    hooks::shell,
+};
+
+/// Returns a spec with a prestarted pre-check that runs `script`, and a post-hook.
+fn spec(site: &Site, script: &str) -> Value {
+    let mut check = shell("check", &["PreFailover"], "Abort", script);
+    (check["prestart"], check["timeout"]) = (json!(true), json!("90s"));
+    let hooks =
+        [site.hook("begin", &["PreFailover"], "begin"), check, site.hook("end", &["PostFailover"], "$(BATON_CLUSTER)")];
+    json!({ "discovery": { "follow": false }, "failover": { "executor": "Job" }, "hooks": hooks })
+}
+
+#[tokio::test]
+async fn waiting_jobs_fail_two_clusters_over_without_a_new_pod() {
+    let _shared = API_SERVER.read().await;
+    let site = Site::start("waiting", "1").await;
+    let mut clusters = [("shop", servers(1, &[]).await), ("pay", servers(1, &[]).await)];
+    let mut spec = spec(&site, "echo \"$BATON_CLUSTER may go\"");
+    spec["promotion"] = json!({ "lagQuery": "SELECT 0", "maxLag": "300s" });
+    for (name, topology) in &clusters {
+        site.fixture.healthy(name, topology, &spec).await;
+    }
+    site.ready_jobs(3).await;
+    assert_eq!(site.fixture.kubernetes.list("Job").await.unwrap().len(), 3, "the clusters share the Jobs");
+    clusters.iter_mut().for_each(|(_, topology)| topology.servers[0].crash().unwrap());
+    for (name, topology) in &clusters {
+        let record = site.finished(&format!("{name}-epoch-1")).await;
+        println!("{}", record["timings"]);
+        assert_eq!((&record["phase"], &record["job"]["message"]), (&json!("Succeeded"), &Value::Null), "{record:#}");
+        assert_contains(&record["executor"], &["waiting-failovers-"]);
+        assert_eq!(record["hooks"][1]["message"], format!("{name} may go"));
+        assert_eq!(topology.servers[1].value("SELECT @@read_only").await.unwrap(), "0");
+    }
+    assert!(site.fixture.logged("failover is promoting the new primary", "recovery").is_empty());
+    assert_eq!((site.received("/end").len(), site.own_jobs().await), (2, vec![]));
+}
+
+#[tokio::test]
+async fn failover_succeeds_if_waiting_jobs_are_lost_with_the_primary() {
+    let _shared = API_SERVER.read().await;
+    for signal in ["-KILL", "-STOP"] {
+        let (site, mut topology) =
+            (Site::start(&format!("lost{}", signal.to_lowercase()), "2").await, servers(1, &[]).await);
+        site.fixture.healthy("shop", &topology, &spec(&site, "true")).await;
+        site.ready_jobs(6).await.iter().filter(|job| job.ends_with("-1")).for_each(|job| site.signal(job, signal));
+        topology.servers[0].crash().unwrap();
+        let record = site.finished("shop-epoch-1").await;
+        assert_eq!(record["phase"], "Succeeded", "{record:#}");
+        assert_eq!((site.received("/end").len(), site.own_jobs().await), (1, vec![]), "{record:#}");
+        site.ready_jobs(9).await;
+    }
+}
+
+#[tokio::test]
+async fn next_leader_does_not_repeat_the_hooks_of_a_waiting_job() {
+    let _shared = API_SERVER.read().await;
+    let (mut site, mut topology) = (Site::start("waiting-leader", "1").await, servers(1, &[]).await);
+    let script = format!("curl -s {}/check && sleep 5", site.url);
+    site.fixture.healthy("shop", &topology, &spec(&site, &script)).await;
+    site.ready_jobs(3).await;
+    topology.servers[0].crash().unwrap();
+    site.receives("/begin", 1).await;
+    site.receives("/check", 1).await;
+    site.fixture.restart();
+    assert_eq!(site.finished("shop-epoch-1").await["phase"], "Succeeded");
+    assert_eq!(["/begin", "/check", "/end"].map(|path| site.received(path).len()), [1, 1, 1]);
+}
