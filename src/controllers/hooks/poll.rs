@@ -55,7 +55,7 @@ pub(super) struct Call<'a> {
     pub(super) purpose: Purpose,
     /// A run for a later epoch waits for this one.
     pub(super) is_awaited: bool,
-    /// That run has waited long enough.
+    /// The run for the later epoch has reached its wait limit, so this one must end.
     pub(super) must_end: bool,
     recovery: &'a Recovery,
     updated_at: Instant,

@@ -2,8 +2,8 @@
 
 /// Declares a struct with the released fields. Its JSON and its schema are those of the complete type.
 ///
-/// `optional` and `lists` have the fields that hold an `Option` or a `Vec` of another frozen struct, and `lacks` those
-/// that came later.
+/// `optional` and `lists` have the fields that hold an `Option` or a `Vec` of another frozen struct. `lacks` has the
+/// fields that were added to the complete type after the release.
 macro_rules! frozen {
     (
         $(#[$attribute:meta])*
