@@ -61,7 +61,7 @@ doc: ## Build the API documentation into target/doc
 fmt: ## Format the code
 	cargo fmt
 
-bench: ## Measure failovers and monitoring with default and tuned settings, beside ORCHESTRATOR=PROGRAM (an hour; root)
+bench: ## Measure failovers and monitoring with default and tuned settings, beside ORCHESTRATOR=PROGRAM (over 25 minutes; root)
 	dev/bench.sh $(ARGS)
 
 bench-failover: ## Measure failovers as writers see them (minutes; root)

@@ -70,8 +70,16 @@ pub(crate) struct HookContext {
     pub(crate) view: watch::Receiver<Option<ClusterView>>,
     /// The check of each valid hook, by name.
     pub(crate) checks: Mutex<BTreeMap<String, Arc<Published<HookCheck>>>>,
-    /// The veto of the last automatic failover in the current outage.
-    pub(crate) veto: Mutex<Option<String>>,
+    pub(crate) attempts: Mutex<Attempts>,
+}
+
+/// The results of the automatic failovers in the current outage.
+#[derive(Default)]
+pub(crate) struct Attempts {
+    /// The veto of the last one.
+    veto: Option<String>,
+    /// The hooks whose last run has succeeded.
+    succeeded: Vec<Run>,
 }
 
 impl HookContext {
@@ -225,7 +233,10 @@ impl Hooks {
     pub(crate) async fn await_pre_failover(&self, recovery: &Recovery) -> Result<(), String> {
         let result = self.await_blocking(&recovery.record, recovery, Event::PreFailover).await;
         if is_retried(recovery) {
-            *lock(&self.context.veto) = result.clone().err();
+            // The outage may have ended while the hook ran.
+            let view = self.context.view.borrow();
+            let lasts = view.as_ref().is_some_and(|view| view.writable.value != Some(true));
+            lock(&self.context.attempts).veto = result.clone().err().filter(|_| lasts);
         }
         result
     }

@@ -30,12 +30,7 @@ fn start(program: &Path, replicas: usize) -> anyhow::Result<Vec<Process>> {
 async fn busiest(replicas: &[Process]) -> anyhow::Result<Usage> {
     tokio::time::sleep(BALANCE + SETTLE).await;
     let all = try_join_all(replicas.iter().map(|replica| usage::measure(replica.pid(), MEASURED))).await?;
-    let most = |value: fn(&Usage) -> f64| all.iter().map(value).fold(0.0, f64::max);
-    Ok(Usage {
-        cpu: most(|used| used.cpu),
-        memory_kib: most(|used| used.memory_kib),
-        anonymous_kib: most(|used| used.anonymous_kib),
-    })
+    Ok(usage::highest(&all))
 }
 
 pub(crate) async fn measure(settings: &Settings, table: &mut Table) -> anyhow::Result<()> {

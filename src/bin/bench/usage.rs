@@ -18,6 +18,12 @@ pub(crate) struct Usage {
     pub(crate) anonymous_kib: f64,
 }
 
+/// Returns the highest of each value.
+pub(crate) fn highest(all: &[Usage]) -> Usage {
+    let most = |value: fn(&Usage) -> f64| all.iter().map(value).fold(0.0, f64::max);
+    Usage { cpu: most(|it| it.cpu), memory_kib: most(|it| it.memory_kib), anonymous_kib: most(|it| it.anonymous_kib) }
+}
+
 pub(crate) async fn measure(pid: u32, duration: Duration) -> anyhow::Result<Usage> {
     let (started, before) = (Instant::now(), cpu_seconds(pid)?);
     tokio::time::sleep(duration).await;

@@ -311,7 +311,7 @@ fn hook_runner(
         desired,
         view,
         checks: Default::default(),
-        veto: Default::default(),
+        attempts: Default::default(),
     });
     hooks.start_checks();
     hooks.observe(objects);

@@ -92,7 +92,7 @@ impl FailoverJobs {
         Some(async move { job.post(protocol::FAILOVER, &failover).await })
     }
 
-    /// Saves the waiting Job of a recovery time. If the request is lost, the Job reads the record or is replaced.
+    /// Informs the waiting Job without waiting for it. If the request is lost, the Job reads the record or is replaced.
     pub(crate) fn announce(&self, recovery: &Recovery, servers: Vec<ServerAddr>, stage: Stage) {
         drop(self.announcement(recovery, servers, stage).map(tokio::spawn));
     }

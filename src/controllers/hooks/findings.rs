@@ -34,7 +34,7 @@ impl Hooks {
 
     /// Returns the veto that keeps the current outage from ending.
     pub(crate) fn veto(&self) -> Option<String> {
-        lock(&self.context.veto).clone()
+        lock(&self.context.attempts).veto.clone()
     }
 
     /// Returns the warnings about hooks and waiting Jobs, the most important first.

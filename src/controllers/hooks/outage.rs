@@ -6,7 +6,7 @@ use baton_client::render::cluster::condition;
 use kube::Api;
 use tokio::time::timeout;
 
-use super::{Hooks, job::job_may_have_expired, lock, unrecorded::event_id};
+use super::{Attempts, Hooks, job::job_may_have_expired, lock, unrecorded::event_id};
 use crate::{
     core::{
         diagnose::analysis::Code,
@@ -63,7 +63,7 @@ impl Hooks {
                     reported = Box::pin(self.report_outage(&view)).await;
                 }
             }
-            *lock(&self.context.veto) = None;
+            *lock(&self.context.attempts) = Attempts::default();
             reported.inspect(|name| self.forget(name));
             if views.has_changed().is_err() {
                 return;

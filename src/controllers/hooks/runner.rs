@@ -64,7 +64,7 @@ impl HookRunner {
     ) -> Self {
         let now = Instant::now();
         let is_attempt = is_retried(&updates.borrow()) && !updates.borrow().phase.finished();
-        let earlier_veto = lock(&context.veto).clone().filter(|_| is_attempt);
+        let earlier_veto = lock(&context.attempts).veto.clone().filter(|_| is_attempt);
         Self {
             earlier_veto,
             context,
@@ -127,7 +127,9 @@ impl HookRunner {
         let is_same = recovery.phase == Phase::Refused && recovery.message == *veto && started.count() <= 1;
         for state in self.runs.iter_mut().filter(|state| !state.is_committed() && state.ended().is_none()) {
             let on = state.ran.run.on;
-            if on == hook::Event::OnFailureDetection || on == hook::Event::PostUnsuccessfulFailover && is_same {
+            let repeats =
+                on == hook::Event::OnFailureDetection || on == hook::Event::PostUnsuccessfulFailover && is_same;
+            if repeats && lock(&self.context.attempts).succeeded.contains(&state.ran.run) {
                 (state.ran.outcome, state.ran.said) = (Outcome::Succeeded, Some(REPORTED.to_owned()));
             }
         }
@@ -220,6 +222,11 @@ impl HookRunner {
         }
         if state.ended().is_some() && state.purpose == Purpose::Real {
             self.report(recovery, &state.ran);
+        }
+        if let Some(has_succeeded) = state.ended().filter(|_| is_retried(recovery)) {
+            let succeeded = &mut lock(&self.context.attempts).succeeded;
+            succeeded.retain(|run| *run != state.ran.run);
+            succeeded.extend(has_succeeded.then(|| state.ran.run.clone()));
         }
         if let Some(before) = self.runs.get_mut(index) {
             if before.ran.job.is_none() && state.ran.job.is_some() {

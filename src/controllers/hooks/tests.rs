@@ -70,7 +70,7 @@ impl Fixture {
             desired: watch::channel(Arc::new(desired)).1,
             view: view_receiver,
             checks: Mutex::default(),
-            veto: Default::default(),
+            attempts: Default::default(),
         };
         Self { server, hooks: Hooks::new(context), elector, view }
     }

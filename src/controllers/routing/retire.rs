@@ -31,6 +31,9 @@ pub(crate) async fn delete_routes(shared: &Shared, cluster: &MysqlCluster) -> Re
     let (key, routes) = (key_of(cluster), ExternalRoutes::of(cluster));
     let mut secret = RouteSecret::new(&shared.client, &key.namespace);
     let used = used_by_others(shared, &key).await.map_err(|error| error.to_string())?;
+    if !shared.leads() {
+        return Err("its routes were not deleted, because this operator is no longer the leader".to_owned());
+    }
     let is_own = |slot| !used.contains(&slot) && shared.routes.check_allowed(&key, &slot).is_ok();
     let deleted: Result<(), Box<dyn std::error::Error + Send + Sync>> = async {
         for spec in routes.dns_names() {

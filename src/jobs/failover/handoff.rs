@@ -1,4 +1,4 @@
-//! What the leader and a failover Job know of each other before the Job has the executor lease.
+//! Tracks a failover Job's connections and the leader's delegation until the Job has the executor lease.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(in crate::jobs) struct Handoff {
 impl Handoff {
     /// Creates the state of a waiting Job that is told to connect to `servers`.
     pub(in crate::jobs) fn announced(servers: &[ServerAddr]) -> Self {
-        let missing = |server: &ServerAddr| (server.clone(), Connection::Missing("no response".to_owned()));
+        let missing = |server: &ServerAddr| (server.clone(), unanswered());
         Self { delegated: Some(Notify::new()), connections: watch::Sender::new(servers.iter().map(missing).collect()) }
     }
 
@@ -39,9 +39,8 @@ impl Handoff {
     /// Waits up to `limit` for the connections to `servers`, and returns those that are not open.
     pub(in crate::jobs) async fn missing(&self, servers: &[ServerAddr], limit: Duration) -> Connections {
         let missing = |all: &Connections| {
-            let mut missing = all.clone();
-            missing.retain(|server, connection| *connection != Connection::Open && servers.contains(server));
-            missing
+            let states = servers.iter().map(|it| (it.clone(), all.get(it).cloned().unwrap_or_else(unanswered)));
+            states.filter(|(_, connection)| *connection != Connection::Open).collect::<Connections>()
         };
         drop(timeout(limit, self.connections.subscribe().wait_for(|all| missing(all).is_empty())).await);
         missing(&self.connections.borrow())
@@ -72,6 +71,10 @@ impl Handoff {
     }
 }
 
+fn unanswered() -> Connection {
+    Connection::Missing("no response".to_owned())
+}
+
 fn connection(probe: &ProbeResult) -> Connection {
     match probe {
         Ok(seen) if seen.setup.free_connections.is_some_and(|free| free < FURTHER_CONNECTIONS) => Connection::Full,
@@ -79,5 +82,17 @@ fn connection(probe: &ProbeResult) -> Connection {
         Ok(_) => Connection::Open,
         Err(failure) if failure.kind == FailureKind::Saturated => Connection::Full,
         Err(failure) => Connection::Missing(failure.message.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::snapshot::addr;
+
+    #[tokio::test]
+    async fn server_that_the_job_has_not_probed_is_missing() {
+        let missing = Handoff::announced(&[]).missing(&[addr("r1")], Duration::ZERO).await;
+        assert_eq!(missing, [(addr("r1"), unanswered())].into());
     }
 }

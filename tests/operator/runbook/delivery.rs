@@ -127,13 +127,16 @@ async fn lasting_veto_sends_one_message() {
     let _shared = API_SERVER.read().await;
     let (site, mut topology) = (Site::start("lasting-veto", "1").await, servers(1, &[]).await);
     let chat = site.hook("chat", &["OnFailureDetection", "PostUnsuccessfulFailover"], "$(BATON_EVENT)");
-    let hooks = json!([shell("check", &["PreFailover"], "Abort", "echo locked; exit 1"), chat]);
+    let mut failing = site.hook("failing", &["PostUnsuccessfulFailover"], "again");
+    failing["http"]["expect"] = json!("never");
+    let hooks = json!([shell("check", &["PreFailover"], "Abort", "echo locked; exit 1"), chat, failing]);
     site.fixture.healthy("shop", &topology, &with(&hooks)).await;
     site.ready_jobs(2).await;
     topology.servers[0].crash().unwrap();
     assert_contains(&site.fixture.condition("shop", "FailoverReady", "False", "HookRefuses").await, &["locked"]);
     assert_contains(&site.finished("shop-epoch-2").await, &["Refused", "skipped"]);
     assert_eq!(site.received("/chat").len(), 2);
+    assert_eq!(site.received("/failing").len(), 2, "a message that was not delivered is sent again");
 }
 
 #[tokio::test]

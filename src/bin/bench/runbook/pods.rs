@@ -61,12 +61,7 @@ pub(super) async fn waiting_job_usage() -> anyhow::Result<Usage> {
     // A Job that was being replaced has ended.
     let all: Vec<_> = all.into_iter().flatten().collect();
     ensure!(!all.is_empty(), "no waiting Job is running");
-    let highest = |value: fn(&Usage) -> f64| all.iter().map(value).fold(0.0, f64::max);
-    Ok(Usage {
-        cpu: highest(|it| it.cpu),
-        memory_kib: highest(|it| it.memory_kib),
-        anonymous_kib: highest(|it| it.anonymous_kib),
-    })
+    Ok(usage::highest(&all))
 }
 
 /// Waits for each cluster's failover and its hooks, saves the records and the logs, and deletes the fleet. Returns the

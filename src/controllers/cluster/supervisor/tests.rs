@@ -185,7 +185,7 @@ async fn cluster_ports(shared: &Shared) -> Arc<ClusterPorts> {
     let options = watch::channel(Arc::new(session_options(&desired.connect))).1;
     let hooks = Hooks::new(hooks::HookContext {
         checks: Default::default(),
-        veto: Default::default(),
+        attempts: Default::default(),
         shared: shared.clone(),
         records: Records::new(client, key.clone()),
         switchovers: Switchovers::new(client, &key.namespace),
