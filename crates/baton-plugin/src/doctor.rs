@@ -56,7 +56,7 @@ fn examine(cluster: &MysqlCluster, pods: &PodNames, now: Timestamp) -> (String, 
     if cluster.status.is_none() {
         return (super::status::headline(cluster, pods), false);
     }
-    let found = by_code(cluster).map(|group| finding(group, pods, now));
+    let found = by_code(cluster).map(|group| finding(cluster, group, pods, now));
     let conditions = failed_conditions(cluster).map(|failed| {
         format!(
             "{} is {} ({}):\n{}",
@@ -131,7 +131,7 @@ fn is_about_hooks(warning: &Condition) -> bool {
 }
 
 /// Formats the analyses of one code, followed by the fix from the runbook.
-fn finding(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
+fn finding(cluster: &MysqlCluster, analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
     let code = analyses.first().map(|one| one.code.as_str()).unwrap_or_default();
     let description = Code::ALL.iter().find(|known| known.name() == code).map(|known| known.description());
     let seen = |one: &AnalysisStatus| {
@@ -140,6 +140,8 @@ fn finding(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> Stri
     };
     let servers: String = analyses.iter().map(seen).collect();
     let fix = remedy(code).unwrap_or_else(|| "See docs/analyses.md of the operator's version.\n".to_owned());
+    let namespace = cluster.metadata.namespace.as_deref().unwrap_or("default");
+    let fix = fix.replace("NAMESPACE", namespace).replace(" NAME", &format!(" {}", cluster.name_any()));
     format!(
         "{code}: {}\n{}",
         description.unwrap_or("Unknown to this plugin version."),
