@@ -292,7 +292,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let until = self.ports.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
         self.publish_schedule(until.is_some());
         self.await_comparison(now, &mut view);
-        self.explain_queue(&next, &mut view);
+        self.review_queue(&next, &mut view);
         if until.is_some() {
             self.defer_quarantine(now, &mut view);
         }

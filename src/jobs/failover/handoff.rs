@@ -1,6 +1,6 @@
 //! Tracks a failover Job's connections and the leader's delegation until the Job has the executor lease.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -60,9 +60,11 @@ impl Handoff {
     ) -> impl Future<Output = ()> + use<> {
         let connections = self.connections.clone();
         async move {
+            let mut was_late = BTreeMap::new();
             while let Some((server, probe)) = from.recv().await {
-                // A late probe says nothing about this Job's access.
-                if !probe.as_ref().is_err_and(|failure| failure.kind == FailureKind::Silent) {
+                // A single late probe says nothing about this Job's access.
+                let is_late = probe.as_ref().is_err_and(|failure| failure.kind == FailureKind::Silent);
+                if was_late.insert(server.clone(), is_late) == Some(true) || !is_late {
                     connections.send_modify(|all| drop(all.insert(server.clone(), connection(&probe))));
                 }
                 drop(to.send((server, probe)).await);
@@ -88,7 +90,24 @@ fn connection(probe: &ProbeResult) -> Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::snapshot::addr;
+    use crate::{
+        core::model::{observation::Failure, time::Mono},
+        testing::snapshot::addr,
+    };
+
+    #[tokio::test]
+    async fn connection_is_lost_with_the_second_late_probe() {
+        let handoff = Handoff::default();
+        handoff.connections.send_replace([(addr("r1"), Connection::Open)].into());
+        let ((probes, from), (to, mut relayed)) = (mpsc::channel(1), mpsc::channel(1));
+        tokio::spawn(handoff.relay(from, to));
+        for is_open in [true, false] {
+            let late = Failure { at: Mono(0), kind: FailureKind::Silent, message: String::new() };
+            probes.send((addr("r1"), Err(late))).await.unwrap();
+            assert!(relayed.recv().await.is_some());
+            assert_eq!(handoff.reaches_a_server(Duration::ZERO).await, is_open);
+        }
+    }
 
     #[tokio::test]
     async fn server_that_the_job_has_not_probed_is_missing() {

@@ -13,14 +13,8 @@ use baton_core::{
         },
         request::Request,
     },
-    model::{
-        id::{Epoch, ServerAddr},
-        observation::{Channel, Receiver},
-        snapshot::ServerState,
-        time::Mono,
-        topology::Topology,
-    },
-    report::{readiness, reason::Reason},
+    model::{id::Epoch, snapshot::ServerState, time::Mono, topology::Topology},
+    report::readiness,
 };
 
 use super::{Cluster, history::past, limiter::PermitState, missing_record::MissingRecord};
@@ -39,6 +33,11 @@ const FORBIDDEN_MS: u64 = 5000;
 /// Time after its interruption within which a switchover is started again, in milliseconds. Later, its checks are
 /// outdated and its user no longer expects a write pause.
 const START_OVER_MS: u64 = 60_000;
+/// Longest wait after the pre-checks for evidence that the primary is still dead, in milliseconds.
+const CONFIRM_MS: u64 = 3000;
+/// Message of a failover that got no such evidence. No backoff follows, because the next one needs new evidence anyway.
+const UNCONFIRMED: &str = "canceled before any server was changed, because Baton could not confirm that the conditions for the failover still hold";
+const CANCELED: &str = "canceled before any server was changed, because the conditions for the failover no longer hold";
 
 /// State of the recoveries that change the primary: failovers, switchovers and reopenings.
 pub(super) struct RecoveryState<W> {
@@ -50,6 +49,8 @@ pub(super) struct RecoveryState<W> {
     /// Highest epoch that this process tried to start and found taken. The next recovery uses a higher one to avoid the
     /// same conflict.
     conflicted_epoch: Epoch,
+    /// Time until which the running recovery waits for evidence that its cause still holds.
+    confirm_until: Option<Mono>,
     pub(super) permit: PermitState,
     pub(super) missing: MissingRecord,
     suspended: Option<Suspended>,
@@ -86,6 +87,7 @@ impl<W> RecoveryState<W> {
             not_before: now,
             failover_not_before: now,
             conflicted_epoch: Epoch(0),
+            confirm_until: None,
             permit: PermitState::default(),
             missing: MissingRecord::default(),
             suspended: None,
@@ -184,7 +186,7 @@ impl<W: ClusterPorts> Cluster<W> {
         match Runner::start(Arc::clone(&self.ports), machine) {
             Ok(runner) => {
                 self.recovery.execution = Execution::Running(Box::new(runner));
-                self.recovery.suspended = None;
+                (self.recovery.suspended, self.recovery.confirm_until) = (None, None);
             }
             Err(error) => {
                 tracing::warn!(cluster = %self.key, %error, "failed to start the recovery");
@@ -245,6 +247,7 @@ impl<W: ClusterPorts> Cluster<W> {
 
     /// Advances the running recovery. If none is running, updates the known primary from the replication topology.
     pub(super) fn advance_recovery(&mut self) {
+        self.confirm_cause();
         let Some(runner) = self.recovery.runner_mut() else {
             let head = self.desired.policy.head().cloned();
             self.snapshot.follow(head.or_else(|| decide::primary(&self.snapshot, &self.history)));
@@ -268,16 +271,33 @@ impl<W: ClusterPorts> Cluster<W> {
                 Err(error) => tracing::warn!(cluster = %self.key, server = %addr, %error, "recovery step failed"),
             }
         }
-        if event == Event::Begun(Ok(())) {
-            self.end_superseded_record();
+        if event != Event::Begun(Ok(())) {
+            return self.feed_recovery(event);
         }
-        let event = match event {
-            Event::Begun(Ok(())) if self.cause_has_cleared() => Event::Vetoed(
-                "canceled before any server was changed, because the conditions for the failover no longer hold"
-                    .to_owned(),
-            ),
-            event => event,
+        self.end_superseded_record();
+        self.recovery.confirm_until = Some(self.ports.now().plus_ms(CONFIRM_MS));
+        self.confirm_cause();
+    }
+
+    /// Lets a recovery whose record exists continue if its cause still holds, and cancels it otherwise. A late probe
+    /// neither proves nor disproves the cause, so the recovery waits for evidence while the primary does not respond.
+    fn confirm_cause(&mut self) {
+        let Some((until, runner)) = self.recovery.confirm_until.zip(self.recovery.runner()) else { return };
+        let responds = self.snapshot.servers.get(&runner.record().old_primary).and_then(ServerState::answering);
+        let event = if !self.cause_has_cleared() {
+            Event::Begun(Ok(()))
+        } else if responds.is_some() {
+            Event::Vetoed(CANCELED.to_owned())
+        } else if self.ports.now() >= until {
+            Event::Vetoed(UNCONFIRMED.to_owned())
+        } else {
+            return;
         };
+        self.recovery.confirm_until = None;
+        self.feed_recovery(event);
+    }
+
+    fn feed_recovery(&mut self, event: Event) {
         if self.recovery.runner_mut().is_some_and(|runner| runner.feed(event).is_err()) {
             self.stop_recovery();
         }
@@ -298,21 +318,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let analyses = analysis::analyse_topology(&self.snapshot, policy, &Topology::of(&self.snapshot));
         let lost = |analysis: &Analysis| analysis.calls_for_failover() && analysis.server == record.old_primary;
         let reason = readiness::evaluate(&self.snapshot, Some(&record.old_primary), policy, None).reason;
-        let starts = reason.effect().starts_failover(false);
-        // A probe that is late on a busy machine disproves nothing. Fencing waits for the replicas that it needs.
-        let lacks_probes = starts || matches!(reason, Reason::NoCandidate | Reason::CannotFence | Reason::NotProven);
-        !(starts && analyses.iter().any(lost) || lacks_probes && self.shows_no_life(&record.old_primary))
-    }
-
-    /// Checks whether `primary` is still down and no other server has taken its place, by the last probe of each server.
-    fn shows_no_life(&self, primary: &ServerAddr) -> bool {
-        let failure = self.snapshot.servers.get(primary).and_then(|state| state.failure.as_ref());
-        let receives = |channel: &Channel| {
-            channel.receiver == Receiver::Running && self.snapshot.source_of(channel) == Some(primary)
-        };
-        let mut others = self.snapshot.servers.iter().filter(|(addr, _)| *addr != primary).flat_map(|(_, it)| &it.last);
-        failure.is_some_and(|failure| !failure.kind.alive())
-            && !others.any(|seen| seen.settings.writable() || seen.channels.iter().any(receives))
+        !(reason.effect().starts_failover(false) && analyses.iter().any(lost))
     }
 
     pub(super) fn stop_recovery(&mut self) {
@@ -375,7 +381,7 @@ impl<W: ClusterPorts> Cluster<W> {
             }
         } else if record.cause.reopens() {
             self.history.past.push(past(&record));
-        } else if !record.cause.kind().is_requested() {
+        } else if !record.cause.kind().is_requested() && record.message != UNCONFIRMED {
             self.recovery.failover_not_before = now.plus_ms(RETRY_MS);
         }
     }

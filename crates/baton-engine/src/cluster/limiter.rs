@@ -47,12 +47,16 @@ impl<W: ClusterPorts> Cluster<W> {
         self.begin(now, analysis);
     }
 
-    /// Says in the status that the limit holds back a recovery that is due.
-    pub(super) fn explain_queue(&self, next: &Next, view: &mut ClusterView) {
-        if matches!((&self.recovery.permit, next), (PermitState::Waiting, Next::Failover(_) | Next::Reopen(_))) {
-            let queued = "; its recovery is queued, because too many other clusters are being recovered";
-            view.writable.message += queued;
-            view.ready.message += queued;
+    /// Says in the status that the limit holds back a recovery that is due. Leaves the queue if none is due.
+    pub(super) fn review_queue(&mut self, next: &Next, view: &mut ClusterView) {
+        match (&self.recovery.permit, next) {
+            (PermitState::Waiting, Next::Failover(_) | Next::Reopen(_)) => {
+                let queued = "; its recovery is queued, because too many other clusters are being recovered";
+                view.writable.message += queued;
+                view.ready.message += queued;
+            }
+            (PermitState::Waiting, _) => self.recovery.permit = PermitState::NotNeeded,
+            (PermitState::NotNeeded | PermitState::Held(..), _) => {}
         }
     }
 

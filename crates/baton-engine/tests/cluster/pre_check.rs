@@ -1,6 +1,6 @@
 //! Tests of what changes while a pre-check runs.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use baton_core::{
     failover::hook::{Event, HookSpec},
@@ -11,32 +11,57 @@ use baton_engine::facts::History;
 
 use super::task::Task;
 
-/// Returns whether a failover stops a receiver after a pre-check during which `change` happened.
-async fn continues_after(change: impl FnOnce(&mut Cluster)) -> bool {
+/// Returns a task whose pre-check passes in about a second.
+async fn during_pre_check() -> Task {
     let check =
         HookSpec { name: "check".to_owned(), on: vec![Event::PreFailover], aborts: true, waits: true, never: None };
     let mut task =
         Task::start_with(Cluster::primary_and_replicas(1), "p", History::default(), |it| it.policy.hooks = vec![check]);
     task.world.saves.store(true, Relaxed);
     task.world.checks_ms.store(2000, Relaxed);
+    kill_primary(&mut task).await;
+    assert_eq!(task.begun(), 1);
+    task
+}
+
+async fn kill_primary(task: &mut Task) {
     task.look(3).await;
     task.servers.fail("p", FailureKind::Refused);
     task.servers.lose_source("r1");
     task.look(10).await;
-    change(&mut task.servers);
-    task.look(20).await;
-    task.servers.server("r1").failure = None;
-    task.look(10).await;
-    assert_eq!(task.begun(), 1);
+}
+
+fn has_fenced(task: &Task) -> bool {
     task.acts().iter().any(|(_, action, _)| *action == Action::StopReceiver)
 }
 
 #[tokio::test(start_paused = true)]
-async fn late_probe_of_a_replica_does_not_cancel_the_failover() {
-    assert!(continues_after(|servers| servers.fail("r1", FailureKind::Silent)).await);
+async fn late_probe_of_a_replica_only_delays_the_failover() {
+    let mut task = during_pre_check().await;
+    task.servers.fail("r1", FailureKind::Silent);
+    task.look(1).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(!has_fenced(&task));
+    task.servers.server("r1").failure = None;
+    task.look(5).await;
+    assert_eq!((task.begun(), has_fenced(&task)), (1, true));
 }
 
 #[tokio::test(start_paused = true)]
 async fn returning_primary_cancels_the_failover() {
-    assert!(!continues_after(|servers| servers.server("p").failure = None).await);
+    let mut task = during_pre_check().await;
+    task.servers.server("p").failure = None;
+    task.look(30).await;
+    assert!(!has_fenced(&task));
+}
+
+#[tokio::test(start_paused = true)]
+async fn failover_without_current_evidence_is_canceled_and_does_not_delay_the_next() {
+    let mut task = during_pre_check().await;
+    task.servers.fail("r1", FailureKind::Silent);
+    task.look(50).await;
+    assert!(!has_fenced(&task));
+    task.servers = Cluster::primary_and_replicas(1);
+    kill_primary(&mut task).await;
+    assert_eq!(task.begun(), 2);
 }
