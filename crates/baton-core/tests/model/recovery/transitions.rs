@@ -233,6 +233,7 @@ impl Setup {
             let is_idle = leader.acts.is_empty() && leader.calls.iter().all(|call| matches!(call, Call::Leave(..)));
             assert!(is_idle, "the leader is still acting after the handoff: {leader:?}");
         }
+        world.started = world.started.max(JOB + 1);
         self.decide(world);
     }
 

@@ -106,7 +106,7 @@ pub(super) struct World {
     /// How the most recent former leader ended.
     pub ended: Option<End>,
     pub abandoned: Vec<Abandoned>,
-    /// Number of processes started so far.
+    /// Number of the next leader. The check for superseded locks needs it to be higher than that of any earlier executor.
     pub started: u8,
     /// Probes from before the latest failure.
     pub known: [ModelProbe; 3],
