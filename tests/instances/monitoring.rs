@@ -38,12 +38,17 @@ fn dashboards_get_the_series_of_the_exporter_and_logs_show_slow_queries() {
     let source = format!("DATA_SOURCE_NAME=\"$DB_USERNAME:$DB_PASSWORD@({ip}:3306)/\"");
     let _exporter = shell
         .start(&format!("env {source} prometheus-mysqld-exporter --web.listen-address {exporter}"), &log("exporter"));
-    let real = series(&until("the exporter", || get(&format!("http://{exporter}/metrics"))));
-    let own = series(&get(&format!("http://{ip}:{port}/metrics")).unwrap());
-    let differs = |(name, value): &(&String, &f64)| {
-        own.get(*name).is_none_or(|own| name.starts_with("mysql_global_variables") && own.total_cmp(value).is_ne())
-    };
-    assert_eq!(Vec::from_iter(real.iter().filter(differs)), []);
+    // After a restart, the operator can change a replication setting between the two requests.
+    let (real, own) = until("the same series", || {
+        let real = series(&get(&format!("http://{exporter}/metrics"))?);
+        let own = series(&get(&format!("http://{ip}:{port}/metrics"))?);
+        let differs = |(name, value): &(&String, &f64)| {
+            own.get(*name).is_none_or(|own| name.starts_with("mysql_global_variables") && own.total_cmp(value).is_ne())
+        };
+        let different = Vec::from_iter(real.iter().filter(differs));
+        ensure(different.is_empty(), format!("{different:?}"))?;
+        Ok((real, own))
+    });
     assert!(real.len() > 900 && real.keys().any(|name| name.starts_with("mysql_slave_status_seconds_behind_master")));
     println!("   all {} series of the exporter are among the {} of the instance", real.len(), own.len());
 
