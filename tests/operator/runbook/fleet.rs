@@ -11,7 +11,7 @@ use baton::testing::{
     wait::equal,
 };
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     servers::orchestrator_account,
@@ -22,7 +22,8 @@ use crate::{
     hooks::secret,
 };
 
-async fn apply_example(site: &Site, platform: &Server, dns: &NameServer, pay: &Topology) {
+/// Applies the example with Consul as a further route.
+async fn apply_example(site: &Site, platform: &Server, dns: &NameServer, pay: &Topology) -> Consul {
     let read = |name: &str| fs::read_to_string(root().join("manifests/examples").join(name)).unwrap();
     let rows = pay.servers.iter().map(|it| format!("('Pay_1', '{}', {})", it.addr().host(), it.addr().port()));
     let inventory = format!(
@@ -45,7 +46,12 @@ async fn apply_example(site: &Site, platform: &Server, dns: &NameServer, pay: &T
     secret(fixture, "chat", json!({ "url": format!("{}/chat", site.url) })).await;
     let fleet =
         read("runbook.yaml").replace("192.0.2.53:53", dns.addr()).replace("http://monitoring.example", &site.url);
-    fixture.kubernetes.apply("MysqlFleet", serde_saphyr::from_str(&fleet.replace("1h", "1s")).unwrap()).await.unwrap();
+    let mut fleet: Value = serde_saphyr::from_str(&fleet.replace("1h", "1s")).unwrap();
+    let consul = Consul::start().await.unwrap().unwrap();
+    secret(fixture, "consul", json!({ "token": TOKEN })).await;
+    fleet["spec"]["template"]["routing"]["consul"] = json!({ "url": consul.url, "secretName": "consul" });
+    fixture.kubernetes.apply("MysqlFleet", fleet).await.unwrap();
+    consul
 }
 
 #[tokio::test]
@@ -56,7 +62,7 @@ async fn runbook_goes_from_the_inventory_to_the_chat_message() {
     let platform = &platform.servers[0];
     orchestrator_account(fixture, &pay).await;
     pay.servers[0].query("GRANT SYSTEM_USER ON *.* TO orchestrator@'127.%'").await.unwrap();
-    apply_example(&site, platform, &dns, &pay).await;
+    let consul = apply_example(&site, platform, &dns, &pay).await;
     let fleet = async || fixture.kubernetes.get("MysqlFleet", "runbook").await.unwrap().unwrap().data["status"].take();
     fixture.until("one protected cluster", async || equal(&fleet().await["protected"], &1)).await;
     assert_contains(&fleet().await["unprotected"], &["other: "]);
@@ -89,9 +95,12 @@ async fn runbook_goes_from_the_inventory_to_the_chat_message() {
     assert!(site.own_jobs().await.is_empty());
     let names = || ["a.db.example", "b.db.example"].map(|name| dns.records(name).concat());
     fixture.until("both names", async || names().iter().all(|it| it.contains(new.split(':').next().unwrap()))).await;
+    let keys = || ["Pay_1", "Pay_1/port"].map(|key| consul.read(&format!("{PREFIX}{key}")));
+    fixture.until("the keys", async || keys()[0].as_deref() == Some(new) && keys()[1].is_some()).await;
 
     platform.query("DELETE FROM app.clusters WHERE name = 'Pay_1'").await.unwrap();
     fixture.until("the retired names are gone", async || equal(&names().concat(), "")).await;
+    fixture.until("the retired keys are gone", async || keys().iter().all(Option::is_none)).await;
 }
 
 #[tokio::test]
