@@ -5,6 +5,7 @@
 //! operators run the same loop. Only the leadership check (see [`super::ports::Leadership`]) keeps them from acting.
 
 mod channels;
+mod confirmation;
 mod failover;
 mod guided;
 mod history;
@@ -292,6 +293,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let until = self.ports.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
         self.publish_schedule(until.is_some());
         self.await_comparison(now, &mut view);
+        self.omit_outdated_problems(&mut view);
         self.review_queue(&next, &mut view);
         if until.is_some() {
             self.defer_quarantine(now, &mut view);

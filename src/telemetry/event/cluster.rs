@@ -107,7 +107,9 @@ fn has_dead_primary(view: &ClusterView) -> bool {
         Code::DeadPrimaryAndReplicas,
         Code::DeadPrimaryWithoutReplicas,
     ];
-    view.analyses.iter().any(|analysis| dead.iter().any(|code| code.name() == analysis.code))
+    let mut of_primary =
+        view.analyses.iter().filter(|analysis| view.primary.as_ref().is_none_or(|it| *it == analysis.server));
+    of_primary.any(|analysis| dead.iter().any(|code| code.name() == analysis.code))
 }
 
 /// A `MysqlCluster` was deleted. Emitting this event removes its metric series.

@@ -3,21 +3,19 @@
 use std::sync::Arc;
 
 use baton_core::{
-    diagnose::analysis::{self, Analysis},
+    diagnose::analysis::Analysis,
     failover::{
-        hook,
         recovery::{
-            Phase, Recovery, RecoveryKind,
+            Phase, Recovery,
             machine::{Event, Machine},
             record_name,
         },
         request::Request,
     },
-    model::{id::Epoch, snapshot::ServerState, time::Mono, topology::Topology},
-    report::readiness,
+    model::{id::Epoch, time::Mono},
 };
 
-use super::{Cluster, history::past, limiter::PermitState, missing_record::MissingRecord};
+use super::{Cluster, confirmation::Confirmation, history::past, limiter::PermitState, missing_record::MissingRecord};
 use crate::{
     decide,
     ports::{ClusterPorts, JournalError},
@@ -33,11 +31,6 @@ const FORBIDDEN_MS: u64 = 5000;
 /// Time after its interruption within which a switchover is started again, in milliseconds. Later, its checks are
 /// outdated and its user no longer expects a write pause.
 const START_OVER_MS: u64 = 60_000;
-/// Longest wait after the pre-checks for evidence that the primary is still dead, in milliseconds.
-const CONFIRM_MS: u64 = 3000;
-/// Message of a failover that got no such evidence. No backoff follows, because the next one needs new evidence anyway.
-const UNCONFIRMED: &str = "canceled before any server was changed, because Baton could not confirm that the conditions for the failover still hold";
-const CANCELED: &str = "canceled before any server was changed, because the conditions for the failover no longer hold";
 
 /// State of the recoveries that change the primary: failovers, switchovers and reopenings.
 pub(super) struct RecoveryState<W> {
@@ -49,8 +42,7 @@ pub(super) struct RecoveryState<W> {
     /// Highest epoch that this process tried to start and found taken. The next recovery uses a higher one to avoid the
     /// same conflict.
     conflicted_epoch: Epoch,
-    /// Time until which the running recovery waits for evidence that its cause still holds.
-    confirm_until: Option<Mono>,
+    pub(super) confirmation: Confirmation,
     pub(super) permit: PermitState,
     pub(super) missing: MissingRecord,
     suspended: Option<Suspended>,
@@ -87,7 +79,7 @@ impl<W> RecoveryState<W> {
             not_before: now,
             failover_not_before: now,
             conflicted_epoch: Epoch(0),
-            confirm_until: None,
+            confirmation: Confirmation::default(),
             permit: PermitState::default(),
             missing: MissingRecord::default(),
             suspended: None,
@@ -186,7 +178,8 @@ impl<W: ClusterPorts> Cluster<W> {
         match Runner::start(Arc::clone(&self.ports), machine) {
             Ok(runner) => {
                 self.recovery.execution = Execution::Running(Box::new(runner));
-                (self.recovery.suspended, self.recovery.confirm_until) = (None, None);
+                self.recovery.suspended = None;
+                self.recovery.confirmation.reset();
             }
             Err(error) => {
                 tracing::warn!(cluster = %self.key, %error, "failed to start the recovery");
@@ -275,50 +268,14 @@ impl<W: ClusterPorts> Cluster<W> {
             return self.feed_recovery(event);
         }
         self.end_superseded_record();
-        self.recovery.confirm_until = Some(self.ports.now().plus_ms(CONFIRM_MS));
+        self.recovery.confirmation.start(self.ports.now());
         self.confirm_cause();
     }
 
-    /// Lets a recovery whose record exists continue if its cause still holds, and cancels it otherwise. A late probe
-    /// neither proves nor disproves the cause, so the recovery waits for evidence while the primary does not respond.
-    fn confirm_cause(&mut self) {
-        let Some((until, runner)) = self.recovery.confirm_until.zip(self.recovery.runner()) else { return };
-        let responds = self.snapshot.servers.get(&runner.record().old_primary).and_then(ServerState::answering);
-        let event = if !self.cause_has_cleared() {
-            Event::Begun(Ok(()))
-        } else if responds.is_some() {
-            Event::Vetoed(CANCELED.to_owned())
-        } else if self.ports.now() >= until {
-            Event::Vetoed(UNCONFIRMED.to_owned())
-        } else {
-            return;
-        };
-        self.recovery.confirm_until = None;
-        self.feed_recovery(event);
-    }
-
-    fn feed_recovery(&mut self, event: Event) {
+    pub(super) fn feed_recovery(&mut self, event: Event) {
         if self.recovery.runner_mut().is_some_and(|runner| runner.feed(event).is_err()) {
             self.stop_recovery();
         }
-    }
-
-    /// Checks whether the cause of an automatic failover disappeared before the failover touched any server.
-    /// Pre-failover hooks may have taken a minute, and stalled commits may have resumed while the record was created.
-    fn cause_has_cleared(&self) -> bool {
-        let policy = &self.desired.policy;
-        let automatic = |record: &&Recovery| matches!(record.cause.kind(), RecoveryKind::Dead | RecoveryKind::Stalled);
-        let Some(record) = self.recovery.runner().map(Runner::record).filter(automatic) else { return false };
-        if !record.hooks.iter().any(|run| hook::gates(&policy.hooks, run)) {
-            // A stalled primary that has stopped responding has not recovered.
-            let healthy = |state: &ServerState| state.answering().is_some() && state.stall.is_none();
-            let old = self.snapshot.servers.get(&record.old_primary);
-            return record.cause.kind() == RecoveryKind::Stalled && old.is_some_and(healthy);
-        }
-        let analyses = analysis::analyse_topology(&self.snapshot, policy, &Topology::of(&self.snapshot));
-        let lost = |analysis: &Analysis| analysis.calls_for_failover() && analysis.server == record.old_primary;
-        let reason = readiness::evaluate(&self.snapshot, Some(&record.old_primary), policy, None).reason;
-        !(reason.effect().starts_failover(false) && analyses.iter().any(lost))
     }
 
     pub(super) fn stop_recovery(&mut self) {
@@ -381,7 +338,7 @@ impl<W: ClusterPorts> Cluster<W> {
             }
         } else if record.cause.reopens() {
             self.history.past.push(past(&record));
-        } else if !record.cause.kind().is_requested() && record.message != UNCONFIRMED {
+        } else if !record.cause.kind().is_requested() && !self.recovery.confirmation.has_timed_out() {
             self.recovery.failover_not_before = now.plus_ms(RETRY_MS);
         }
     }

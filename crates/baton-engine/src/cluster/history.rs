@@ -18,8 +18,10 @@ use baton_core::{
     },
     model::{
         id::{Epoch, ServerAddr},
+        snapshot::ServerState,
         time::Mono,
     },
+    report::status::ClusterView,
 };
 
 /// State of the API reads that fill the recovery history.
@@ -55,6 +57,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let lost: Vec<_> = self.history.last.iter().flat_map(left_behind).cloned().collect();
         self.requests.read(std::mem::take(&mut read.requests), self.ports.now());
         read.last.iter_mut().for_each(|last| self.keep_addresses(last));
+        self.keep_new_reservation(&mut read);
         let (missing, unfinished) = (self.missing_unfinished(&read), self.history.unfinished.take());
         let ended = |past: &&Past| past.phase.finished() && past.phase.promoted();
         let known: BTreeSet<_> = self.history.past.iter().filter(ended).map(|past| past.name.clone()).collect();
@@ -85,6 +88,16 @@ impl<W: ClusterPorts> Cluster<W> {
         self.history.unfinished = None;
         self.reads.settled_at = now;
         self.snapshot.servers.values_mut().for_each(|state| state.count_closed_from(now));
+    }
+
+    /// Removes the problems of a responding primary from `view` while a probe may show the middle of another process's
+    /// recovery, such as a new primary that is still read-only.
+    pub(super) fn omit_outdated_problems(&self, view: &mut ClusterView) {
+        let mut probes = self.snapshot.servers.values().filter_map(ServerState::answering);
+        let responds = |addr| self.snapshot.servers.get(addr).and_then(ServerState::answering).is_some();
+        if view.primary.as_ref().is_some_and(responds) && probes.any(|seen| seen.began() < self.reads.settled_at) {
+            view.analyses.retain(|analysis| view.primary.as_ref() != Some(&analysis.server));
+        }
     }
 
     /// Checks whether the MysqlFailover record of the current epoch is unknown because no watch has delivered it. That

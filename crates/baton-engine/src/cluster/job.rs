@@ -30,6 +30,8 @@ const DELETED: &str = "gone";
 /// Time for which the leader waits for a Job whose MysqlFailover record it cannot see, in milliseconds. The Job may
 /// still hold the executor lease.
 const MISSING_RECORD_MS: u64 = 10_000;
+/// Time after a handover for which a record without a reservation counts as an older version, in milliseconds.
+const WATCH_LAG_MS: u64 = 2000;
 
 /// Placeholder epoch for a read of all MysqlFailover records that follows a failed takeover, and does not search for a
 /// specific epoch.
@@ -79,6 +81,16 @@ impl<W: ClusterPorts> Cluster<W> {
         let leads = self.ports.leader_until().is_some() || self.recovery.has_suspended(record);
         let stays = !is_listed(record, read) && (hold.is_some() || leads);
         stays.then(|| (record.clone(), hold.clone()))
+    }
+
+    /// Keeps the reservation of a recovery that this process has just handed to a Job, if `read` still shows its record
+    /// from before the handover. The leader would otherwise try to take it back.
+    pub(super) fn keep_new_reservation(&self, read: &mut History) {
+        if read.hold.is_none() && read.unfinished.is_some() && read.unfinished == self.history.unfinished {
+            let unseen = self.history.hold.clone().filter(|hold| hold.version.is_empty());
+            let unseen = unseen.map(|hold| JobReservation { patience_ms: WATCH_LAG_MS, ..hold });
+            read.hold = unseen.filter(|hold| !self.overdue(hold, self.ports.now()));
+        }
     }
 
     /// Handles the read of all MysqlFailover records that follows a failed takeover of the unfinished recovery. If the

@@ -3,6 +3,7 @@
 #![allow(missing_docs, unreachable_pub, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod guided;
+mod job;
 mod lapsed_lease;
 mod pods;
 mod pre_check;

@@ -24,7 +24,7 @@ async fn during_pre_check() -> Task {
     task
 }
 
-async fn kill_primary(task: &mut Task) {
+pub async fn kill_primary(task: &mut Task) {
     task.look(3).await;
     task.servers.fail("p", FailureKind::Refused);
     task.servers.lose_source("r1");
@@ -64,4 +64,18 @@ async fn failover_without_current_evidence_is_canceled_and_does_not_delay_the_ne
     task.servers = Cluster::primary_and_replicas(1);
     kill_primary(&mut task).await;
     assert_eq!(task.begun(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn overload_that_returns_with_each_pre_check_does_not_cancel_every_attempt() {
+    let mut task = during_pre_check().await;
+    task.servers.server("r1").observation.channels[0].connect_retry_s = 1;
+    for attempt in 1..=3 {
+        assert_eq!((task.begun(), has_fenced(&task)), (attempt, false));
+        task.servers.fail("r1", FailureKind::Silent);
+        task.look(80).await;
+        task.servers.server("r1").failure = None;
+        task.look(20).await;
+    }
+    assert_eq!((task.begun(), has_fenced(&task)), (3, true));
 }

@@ -21,7 +21,7 @@ use baton_engine::{
     cluster::{Cluster, Inputs, Outputs},
     cluster_state::{ClusterState, StateRequest},
     facts::{Desired, History},
-    ports::{ActionError, Clock, Journal, JournalError, Leadership, NoJobs, Servers},
+    ports::{ActionError, Clock, Jobs, Journal, JournalError, Leadership, Servers},
     probe_schedule::ClusterProbeSchedule,
     recovery_limiter::{RecoveryLimiter, RecoveryPermit},
 };
@@ -55,6 +55,7 @@ pub struct World {
     /// Whether persisting the set of semi-sync replicas succeeds.
     pub keeps: AtomicBool,
     pub members: Mutex<Option<Membership>>,
+    pub has_jobs: AtomicBool,
     pub turns: RecoveryLimiter,
 }
 
@@ -71,7 +72,18 @@ impl Clock for World {
     }
 }
 
-impl NoJobs for World {}
+impl Jobs for World {
+    fn job_for(&self, _: &str, _: &str) -> Option<String> {
+        self.has_jobs.load(Ordering::Relaxed).then(|| "job".to_owned())
+    }
+    async fn start_job(&self, _: &Recovery) -> Result<(), String> {
+        Ok(())
+    }
+    async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        *self.left.lock().unwrap() = Some(recovery.clone());
+        Ok(())
+    }
+}
 
 impl Leadership for World {
     fn leader_until(&self) -> Option<Mono> {
@@ -164,6 +176,7 @@ impl Task {
             left: Mutex::default(),
             keeps: AtomicBool::default(),
             members: Mutex::default(),
+            has_jobs: AtomicBool::default(),
             turns: RecoveryLimiter::default(),
         });
         let mut policy = policy();

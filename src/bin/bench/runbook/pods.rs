@@ -76,8 +76,11 @@ pub(super) async fn finish(kubernetes: &Kubernetes, clusters: &[Cluster]) -> any
     fs::create_dir_all("target/bench")?;
     let mut records = Vec::new();
     for Cluster { name, .. } in clusters {
-        let mut record =
-            kubernetes.wait("MysqlFailover", &format!("{name}-epoch-1"), "done", DEADLINE, is_done).await?;
+        // An earlier attempt may have been canceled. Its time is part of the measurement.
+        let cluster =
+            kubernetes.wait("MysqlCluster", name, "Writable", DEADLINE, |it| condition(it, "Writable")).await?;
+        let last = format!("{name}-epoch-{}", cluster.data["status"]["epoch"].as_u64().unwrap_or_default().max(1));
+        let mut record = kubernetes.wait("MysqlFailover", &last, "done", DEADLINE, is_done).await?;
         fs::write(format!("target/bench/{name}.json"), serde_json::to_vec_pretty(&record.data)?)?;
         records.push(record.data["status"].take());
     }
