@@ -43,7 +43,7 @@ mutations: ## Disable each safety rule and check that a test fails; writes docs/
 fuzz: ## Fuzz each of Baton's own parsers for FUZZ_SECONDS, 600 by default
 	dev/fuzz.sh $(or $(FUZZ_SECONDS),600)
 
-test-faults: ## Inject faults into real servers, all or FAULTS=F01,F05, each TIMES=1 (an hour; root)
+test-faults: ## Inject faults into real servers, all or FAULTS=F01,F05, each TIMES=1 (hours; root)
 	BATON_TIMES=$(or $(TIMES),1) dev/faults.sh $(FAULTS)
 
 test-overload: ## Switch over and kill the primary TIMES=50 each, on a quiet and an overloaded machine (hours; root)

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Usage: dev/faults.sh [NAME,... [TEST]]
 # Injects faults into real servers, operators and an API server, and prints the result of each scenario. All scenarios
-# take an hour, and the first build takes minutes. BATON_TIMES=20 runs each scenario 20 times and prints percentiles.
+# take hours, and the first build takes minutes. BATON_TIMES=20 runs each scenario 20 times and prints percentiles.
 # BATON_SERIES=8.0 selects the MySQL series for scenarios that do not name one. BATON_BINARY names another operator.
 set -euo pipefail
 cd "$(dirname "$0")/.."
