@@ -14,12 +14,13 @@ use super::Cluster;
 use crate::{ports::ClusterPorts, runner::Runner};
 
 /// Longest wait of an outage's first failover for evidence that the primary is still dead, in milliseconds. It is short
-/// because source tests, receiver restarts and users' requests wait for the failover to end.
+/// because source tests, receiver restarts and switchovers wait for the failover to end.
 const WAIT_MS: u64 = 3000;
 /// How often the wait doubles. The longest one outlasts MySQL's default of 60 s between a receiver's reconnects.
 const DOUBLINGS_MAX: u32 = 5;
 const UNCONFIRMED: &str = "canceled before any server was changed, because Baton could not confirm that the conditions for the failover still hold";
 const CANCELED: &str = "canceled before any server was changed, because the conditions for the failover no longer hold";
+const SUPERSEDED: &str = "canceled before any server was changed, because a user requested a failover";
 
 /// The wait for evidence. It doubles after each timeout, so that lasting overload cannot cancel every attempt.
 #[derive(Debug, Default)]
@@ -34,7 +35,7 @@ enum State {
     #[default]
     Idle,
     WaitingUntil(Mono),
-    TimedOut,
+    Unconfirmed,
 }
 
 impl Confirmation {
@@ -48,8 +49,8 @@ impl Confirmation {
     }
 
     /// Checks whether the last recovery got no evidence. It needs no backoff, because the next one needs new evidence.
-    pub(super) fn has_timed_out(&self) -> bool {
-        self.state == State::TimedOut
+    pub(super) fn lacked_evidence(&self) -> bool {
+        self.state == State::Unconfirmed
     }
 }
 
@@ -69,14 +70,21 @@ impl<W: ClusterPorts> Cluster<W> {
             (State::Idle, Event::Begun(Ok(())))
         } else if responds(&runner.record().old_primary) {
             (State::Idle, Event::Vetoed(CANCELED.to_owned()))
+        } else if self.failover_is_requested() {
+            (State::Unconfirmed, Event::Vetoed(SUPERSEDED.to_owned()))
         } else if self.ports.now() >= until {
             self.recovery.confirmation.timeouts = self.recovery.confirmation.timeouts.saturating_add(1);
-            (State::TimedOut, Event::Vetoed(UNCONFIRMED.to_owned()))
+            (State::Unconfirmed, Event::Vetoed(UNCONFIRMED.to_owned()))
         } else {
             return;
         };
         self.recovery.confirmation.state = state;
         self.feed_recovery(event);
+    }
+
+    fn failover_is_requested(&self) -> bool {
+        let next = self.next_request(self.ports.now());
+        next.is_some_and(|(request, _)| request.switchover.is_none() && request.problem.is_none())
     }
 
     /// Checks whether the cause of an automatic failover disappeared before the failover touched any server.

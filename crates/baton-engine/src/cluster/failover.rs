@@ -338,7 +338,7 @@ impl<W: ClusterPorts> Cluster<W> {
             }
         } else if record.cause.reopens() {
             self.history.past.push(past(&record));
-        } else if !record.cause.kind().is_requested() && !self.recovery.confirmation.has_timed_out() {
+        } else if !record.cause.kind().is_requested() && !self.recovery.confirmation.lacked_evidence() {
             self.recovery.failover_not_before = now.plus_ms(RETRY_MS);
         }
     }

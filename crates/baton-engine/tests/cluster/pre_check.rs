@@ -79,3 +79,16 @@ async fn overload_that_returns_with_each_pre_check_does_not_cancel_every_attempt
     }
     assert_eq!((task.begun(), has_fenced(&task)), (3, true));
 }
+
+#[tokio::test(start_paused = true)]
+async fn requested_failover_ends_the_wait_for_evidence() {
+    let mut task = during_pre_check().await;
+    task.servers.fail("r1", FailureKind::Silent);
+    task.look(20).await;
+    task.history.send_modify(|history| history.requests = vec![super::request(None, None)]);
+    task.look(1).await;
+    // All servers respond again, so only the request can start a failover.
+    task.servers = Cluster::primary_and_replicas(1);
+    task.look(40).await;
+    assert_eq!(task.begun(), 2);
+}
