@@ -103,8 +103,8 @@ async fn operator_fails_over_if_the_job_cannot_log_in() {
             .await;
         site.ready_jobs(waiting).await;
         let replica = &topology.servers[1];
-        let sessions = "SELECT 1 FROM performance_schema.threads JOIN performance_schema.session_connect_attrs \
-            USING (processlist_id) WHERE attr_value = 'baton/act' AND processlist_time > 3";
+        let sessions = "SELECT 1 FROM performance_schema.threads JOIN performance_schema.user_variables_by_thread \
+            USING (thread_id) WHERE variable_name = 'baton_epoch' AND processlist_time > 3";
         site.fixture.until("the spare sessions", async || replica.query(sessions).await.unwrap().len() >= 2).await;
         // The operator keeps the sessions that it has.
         topology.servers[0].query("ALTER USER baton ACCOUNT LOCK").await.unwrap();
