@@ -60,6 +60,16 @@ async fn endpoints_without_mysql_are_classified() {
     assert_eq!(kind(options(), &ServerAddr::new("no-such-host.invalid", 3306).unwrap()).await, FailureKind::Address);
 }
 
+/// Envoy accepts a connection before it connects upstream, and closes it if that fails:
+/// <https://www.envoyproxy.io/docs/envoy/latest/intro/life_of_a_request>.
+#[tokio::test]
+async fn proxy_that_accepts_and_closes_does_not_show_a_dead_process() {
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = ServerAddr::new("127.0.0.1", proxy.local_addr().unwrap().port()).unwrap();
+    tokio::spawn(async move { while proxy.accept().await.is_ok() {} });
+    assert_eq!(kind(options(), &addr).await, FailureKind::Silent);
+}
+
 async fn rejected_login_is_classified_as_credentials_failure(series: Series) {
     let topology = Topology::start(&Options::new(series, 0)).await.unwrap();
     let wrong = Reach { operator: account("unknown"), ..options() };

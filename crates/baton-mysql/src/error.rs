@@ -16,6 +16,8 @@ use baton_core::model::{
 const MESSAGE_MAX: usize = 300;
 /// MySQL error number of an unhandled `SIGNAL` statement.
 const ER_SIGNAL_EXCEPTION: u16 = 1644;
+/// Message of a TCP connection that the host did not accept.
+const REFUSED: &str = "connection refused";
 
 /// Error from connecting to a server or running a statement on it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -77,10 +79,18 @@ impl SessionError {
         self.message.strip_prefix(&code_prefix(code))
     }
 
-    /// Converts the error to a `Failure`, the form in which `baton_core` stores a failed probe.
+    /// Returns whether the connection ended without a refusal by the host. That is no evidence of a dead process: a
+    /// sidecar or a TCP proxy accepts and closes a connection whenever it cannot reach the server.
+    pub(crate) fn is_disconnect(&self) -> bool {
+        self.kind == FailureKind::Refused && self.message != REFUSED
+    }
+
+    /// Converts the error to a `Failure`, the form in which `baton_core` stores a failed probe. A closed connection
+    /// counts as a missing response there.
     #[must_use]
     pub fn failure(&self, at: Mono) -> Failure {
-        Failure { at, kind: self.kind, message: self.message.clone() }
+        let kind = if self.is_disconnect() { FailureKind::Silent } else { self.kind };
+        Failure { at, kind, message: self.message.clone() }
     }
 }
 
@@ -145,8 +155,8 @@ fn io_message(io: &std::io::Error) -> String {
         return tls_message(tls);
     }
     match io.kind() {
-        ErrorKind::ConnectionRefused => "connection refused".to_owned(),
-        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => "connection closed".to_owned(),
+        ErrorKind::ConnectionRefused => REFUSED.to_owned(),
+        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => Failure::CLOSED.to_owned(),
         _ => io.to_string(),
     }
 }
@@ -177,7 +187,7 @@ fn driver_kind(driver: &DriverError) -> FailureKind {
 
 fn driver_message(driver: &DriverError) -> String {
     match driver {
-        DriverError::ConnectionClosed => "connection closed".to_owned(),
+        DriverError::ConnectionClosed => Failure::CLOSED.to_owned(),
         DriverError::NoClientSslFlagFromServer => "the server does not support TLS".to_owned(),
         DriverError::UnknownAuthPlugin { name } => unsupported_plugin(name),
         DriverError::CleartextPluginDisabled => unsupported_plugin("mysql_clear_password"),
@@ -235,15 +245,16 @@ mod tests {
     }
 
     #[test]
-    fn refused_connection_is_distinguished_from_timeout() {
-        let io = |kind: ErrorKind| SessionError::from(Error::from(std::io::Error::from(kind))).kind;
-        for kind in [ErrorKind::ConnectionRefused, ErrorKind::ConnectionReset, ErrorKind::UnexpectedEof] {
-            assert_eq!(io(kind), FailureKind::Refused);
+    fn only_a_refused_connection_shows_a_dead_process() {
+        use ErrorKind::{ConnectionReset, OutOfMemory, PermissionDenied, TimedOut, UnexpectedEof};
+        let io = |kind: ErrorKind| SessionError::from(Error::from(std::io::Error::from(kind))).failure(Mono(0)).kind;
+        assert_eq!(io(ErrorKind::ConnectionRefused), FailureKind::Refused);
+        for kind in [ConnectionReset, UnexpectedEof, TimedOut, PermissionDenied, OutOfMemory] {
+            assert_eq!(io(kind), FailureKind::Silent, "{kind}");
         }
-        assert_eq!(io(ErrorKind::TimedOut), FailureKind::Silent);
         assert_eq!(io(ErrorKind::HostUnreachable), FailureKind::Address);
-        let closed = Error::Driver(DriverError::ConnectionClosed);
-        assert_eq!(SessionError::from(closed).kind, FailureKind::Refused);
+        let closed = SessionError::from(Error::Driver(DriverError::ConnectionClosed)).failure(Mono(0));
+        assert_eq!((closed.kind, closed.shown()), (FailureKind::Silent, "connection closed"));
     }
 
     /// If the message included the time of the attempt, every attempt would cause a write to the API server.

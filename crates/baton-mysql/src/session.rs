@@ -163,6 +163,8 @@ impl Session {
             match (first, &options.operator_before) {
                 (Err(error), Some(before)) if error.kind == FailureKind::Credentials => target.connect(before).await,
                 (Err(error), _) if error.kind == FailureKind::Saturated => target.connect_admin(error).await,
+                // A dying process resets the connections in its backlog. The next one is refused.
+                (Err(error), _) if error.is_disconnect() => target.connect(&options.operator).await,
                 (result, _) => result,
             }
         };
@@ -462,8 +464,12 @@ impl Target<'_> {
         // Unless the admin address is one specific IP address, use the server's regular addresses.
         let own = address.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified());
         let ips = own.map_or(self.ips, |ip| vec![ip]);
-        let session = Target { port, ips, ..self }.connect(&self.options.operator).await?;
-        Ok(Session { refused: Some(refused), ..session })
+        match (Target { port, ips, ..self }).connect(&self.options.operator).await {
+            Ok(session) => Ok(Session { refused: Some(refused), ..session }),
+            // The server has just responded. A proxy may forward only its regular port.
+            Err(error) if !error.kind.alive() => Err(refused),
+            Err(error) => Err(error),
+        }
     }
 
     async fn connect(&self, account: &Account) -> Result<Session, SessionError> {

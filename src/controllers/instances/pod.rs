@@ -120,8 +120,9 @@ impl<'a> PodBuilder<'a> {
     /// Adds the template's labels and annotations. Baton's own take precedence.
     fn metadata(&self, own: ObjectMeta) -> ObjectMeta {
         let template = self.template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default();
+        let istio = (!template::configures_istio(&template)).then(|| (template::LABEL_ISTIO.into(), "false".into()));
         let labels = template.labels.into_iter().flatten().chain(own.labels.clone().into_iter().flatten());
-        ObjectMeta { labels: Some(labels.collect()), annotations: template.annotations, ..own }
+        ObjectMeta { labels: Some(labels.chain(istio).collect()), annotations: template.annotations, ..own }
     }
 
     fn template_spec(&self) -> Option<&PodSpec> {

@@ -7,9 +7,9 @@ use crate::model::time::Mono;
 /// The kind of a probe failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FailureKind {
-    /// The connection was refused, reset or closed. No process serves the port.
+    /// The connection was refused. No process serves the port.
     Refused,
-    /// The probe timed out. The server may be hung, unreachable or just slow.
+    /// The probe timed out, or its connection was closed. The server may be hung, unreachable or just slow.
     Silent,
     /// The server rejected the user or password, so it is alive.
     Credentials,
@@ -52,7 +52,9 @@ impl FailureKind {
     pub fn hint(self) -> &'static str {
         match self {
             Self::Refused => "check that MySQL is running and listens on this port",
-            Self::Silent => "check whether the server hangs or a firewall drops the operator's traffic",
+            Self::Silent => {
+                "check whether the server hangs, or a firewall, proxy or service mesh blocks the connection"
+            }
             Self::Credentials => {
                 "check the Secret in spec.credentials, and that the account may connect from the operator's pods"
             }
@@ -77,12 +79,16 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Message of a connection that the peer accepted and then closed.
+    #[doc(hidden)]
+    pub const CLOSED: &str = "connection closed";
+
     /// Returns the message to show to users. Timeouts and address errors get a fixed text, because successive attempts
     /// differ in the step that fails and in its duration, and the shown text should stay stable.
     #[must_use]
     pub fn shown(&self) -> &str {
         match self.kind {
-            FailureKind::Silent => "no response within the timeout",
+            FailureKind::Silent if self.message != Self::CLOSED => "no response within the timeout",
             FailureKind::Address => "the host name does not resolve, or there is no route to the host",
             _ => &self.message,
         }
