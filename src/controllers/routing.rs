@@ -46,7 +46,7 @@ use crate::{
         deadline::call,
         secrets::{Loaded, SecretError},
     },
-    telemetry::event::{Event, route::RouteChanged},
+    telemetry::event::{Event, EventType, KubernetesEvent, route::RouteChanged},
     v1alpha1::{MysqlCluster, mysql_cluster::routing::ServiceOptions},
 };
 
@@ -370,16 +370,9 @@ impl RouteController {
                 }
                 result.map_err(failed)
             }
-            Route::Options { service, options } => {
-                let api = Api::namespaced(self.context.shared.low_priority_client.clone(), &cluster.namespace);
-                let uid = self.context.desired.borrow().uid.clone();
-                let applied = Box::pin(options::apply(&api, &uid, service, options)).await;
-                applied.map_err(|error| match error.is_refusal() {
-                    true => problem("ServiceOptionsRefused", &error),
-                    false => problem(Reason::ApiUnavailable.name(), &error),
-                })
-            }
+            Route::Options { service, options } => Box::pin(self.apply_options(service, options)).await,
             Route::Readers { spec, to, leaving } => {
+                self.readers.update(&self.context.desired.borrow(), &spec.service);
                 let limit = self.within(crate::k8s::deadline::extended(SERVICE_TIMEOUT));
                 match timeout(limit, self.readers.route_to(spec, to, leaving)).await {
                     Ok(result) => result.map_err(|error| problem(error.category(), &error)),
@@ -387,6 +380,25 @@ impl RouteController {
                 }
             }
         }
+    }
+
+    async fn apply_options(&self, service: &str, options: &ServiceOptions) -> Result<bool, Problem> {
+        let RouteContext { shared, key, desired, .. } = &self.context;
+        let api = Api::namespaced(shared.low_priority_client.clone(), &key.namespace);
+        let uid = desired.borrow().uid.clone();
+        let change = options::apply(&api, &uid, service, options).await.map_err(|error| match error.is_refusal() {
+            true => problem("ServiceOptionsRefused", &error),
+            false => problem(Reason::ApiUnavailable.name(), &error),
+        })?;
+        if change == options::Change::LateLoadBalancer {
+            let note = format!(
+                "Service {service} became a LoadBalancer after its creation, so another controller may provide it and \
+                 ignore its annotations; check that it is not public, or delete the Service to have it created again"
+            );
+            let event = KubernetesEvent::new(EventType::Warning, "ServiceTypeChanged", service, &note);
+            shared.events.cluster(key, &uid, &event);
+        }
+        Ok(change != options::Change::None)
     }
 
     /// Continues from the epoch in a route, which without the table `baton.epoch` is all that remains of a deleted

@@ -287,7 +287,7 @@ impl Engine {
         if before.routing != spec.routing {
             self.routing.send_replace(routing(&shared.client, spec));
         } else if let Some(routing) = &*self.routing.borrow() {
-            routing.set_leaving(spec.leaving.keys().cloned());
+            routing.update(spec);
         }
     }
 
@@ -355,7 +355,7 @@ fn ports(
 /// Returns the manager of the primary Service, or `None` if the spec requests no such Service.
 pub(crate) fn routing(client: &Client, spec: &validation::Desired) -> Option<Arc<Routing>> {
     let routing = Routing::new(client, spec.key.clone(), &spec.uid, spec.routing.clone()?);
-    routing.set_leaving(spec.leaving.keys().cloned());
+    routing.update(spec);
     if spec.routes.proxy.is_some() {
         routing.set_front(Front::Unchanged);
     }

@@ -209,6 +209,7 @@ impl<'a> Director<'a> {
             return None;
         }
         let (usable, routing) = (observed.usable(), self.routing.borrow().clone()?);
+        routing.set_proxy_pods(pods.iter().filter_map(|(name, pod)| Some((pod.address.as_ref()?, name))));
         routing.set_front(if usable.is_empty() { Front::Primary } else { Front::Proxies(usable.clone()) });
         if self.publishing.as_ref().is_none_or(|(published, _)| *published != usable) {
             let task = publish(state.context.clone(), routing, self.published.clone());

@@ -6,6 +6,7 @@
 //! ([`Routing::publish`]). An object that is already correct is not written again (I12). A Service with the requested
 //! name that Baton does not own is never modified.
 
+mod details;
 pub mod leftover;
 pub mod objects;
 pub(crate) mod options;
@@ -26,6 +27,7 @@ use kube::{Api, Client, ResourceExt};
 use tokio::sync::Mutex;
 
 use crate::{
+    controllers::model::desired::Desired,
     core::{
         model::id::{ClusterKey, ServerAddr},
         report::reason::Reason,
@@ -34,8 +36,10 @@ use crate::{
         apply::apply,
         deadline::{CallError, within},
     },
+    v1alpha1::mysql_cluster::routing::ServiceOptions,
 };
-use objects::{Family, claim, endpoint_of, owned_by_uid, proxies_of, service, slice, slice_name};
+use details::Details;
+use objects::{Claim, Family, claim, endpoint_of, owned_by_uid, proxies_of, service, slice, slice_name};
 
 pub use crate::controllers::model::routes::{ServiceConfig, ServiceRole};
 
@@ -100,6 +104,7 @@ pub struct Routing {
     /// Servers whose pods are being deleted.
     leaving: std::sync::Mutex<BTreeSet<ServerAddr>>,
     front: std::sync::Mutex<Front>,
+    details: std::sync::Mutex<Details>,
     /// Cached state of the Service and its EndpointSlices, as last read or written.
     published: Mutex<Published>,
 }
@@ -150,6 +155,7 @@ impl Routing {
             config,
             leaving: std::sync::Mutex::default(),
             front: std::sync::Mutex::default(),
+            details: std::sync::Mutex::default(),
             published: Mutex::default(),
         }
     }
@@ -158,6 +164,21 @@ impl Routing {
     /// endpoint as terminating.
     pub fn set_leaving(&self, servers: impl IntoIterator<Item = ServerAddr>) {
         *self.leaving() = servers.into_iter().collect();
+    }
+
+    /// Takes the servers' pods and the Service's options from the spec.
+    pub(crate) fn update(&self, desired: &Desired) {
+        self.set_leaving(desired.leaving.keys().cloned());
+        self.details().update(desired, &self.config.service);
+    }
+
+    /// Sets the address and the name of each pod of the proxy.
+    pub(crate) fn set_proxy_pods<'a>(&self, pods: impl Iterator<Item = (&'a ServerAddr, &'a String)>) {
+        self.details().proxies = pods.map(|(addr, name)| (addr.host().to_owned(), name.clone())).collect();
+    }
+
+    fn details(&self) -> MutexGuard<'_, Details> {
+        self.details.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets the kind of endpoints for the next [`Self::publish`].
@@ -170,7 +191,7 @@ impl Routing {
     }
 
     fn slice(&self, family: Family, primary: Option<&ServerAddr>, leaving: bool) -> EndpointSlice {
-        slice(&self.key, &self.uid, &self.config, family, primary, leaving)
+        self.details().name_pods(slice(&self.key, &self.uid, &self.config, family, primary, leaving))
     }
 
     fn is_terminating(&self, primary: Option<&ServerAddr>) -> bool {
@@ -190,7 +211,8 @@ impl Routing {
     pub async fn ensure(&self) -> Result<(), RoutingError> {
         let mut published = self.published.lock().await;
         published.service_checked = false;
-        ensure(&self.services, &self.key, &self.uid, &self.config).await?;
+        let options = self.details().options.clone();
+        ensure(&self.services, &self.key, &self.uid, &self.config, &options).await?;
         published.service_checked = true;
         for family in [Family::Ipv4, Family::Ipv6] {
             *published.of(family) = self.read(family).await?;
@@ -269,7 +291,7 @@ impl Routing {
     /// Checks ownership before the first write: the slice would otherwise add endpoints to an unrelated Service.
     async fn check_service(&self, published: &mut Published) -> Result<(), RoutingError> {
         if !published.service_checked {
-            differs(&self.services, &self.key, &self.uid, &self.config).await?;
+            read_claim(&self.services, &self.key, &self.uid, &self.config).await?;
             published.service_checked = true;
         }
         Ok(())
@@ -328,7 +350,7 @@ impl Routing {
     }
 
     fn proxy_slice(&self, family: Family, proxies: &BTreeSet<ServerAddr>) -> EndpointSlice {
-        objects::proxy_slice(&self.key, &self.uid, &self.config, family, proxies)
+        self.details().name_pods(objects::proxy_slice(&self.key, &self.uid, &self.config, family, proxies))
     }
 
     async fn apply(&self, slice: &EndpointSlice) -> Result<(), CallError> {
@@ -373,9 +395,12 @@ impl Routing {
 /// Checks whether a slice has the desired endpoints and labels. Another writer may have changed an endpoint's
 /// readiness, or the label that links the slice to its Service.
 fn same(found: &EndpointSlice, wanted: &EndpointSlice) -> bool {
-    let endpoints = |slice: &EndpointSlice| slice.endpoints.clone().unwrap_or_default();
-    endpoints(found) == endpoints(wanted)
-        && wanted.labels().iter().all(|(name, value)| found.labels().get(name) == Some(value))
+    let [mut present, expected] = [found, wanted].map(|slice| slice.endpoints.clone().unwrap_or_default());
+    // A Job or a new leader does not know the proxy's pods.
+    for (endpoint, _) in present.iter_mut().zip(&expected).filter(|(_, expected)| expected.target_ref.is_none()) {
+        endpoint.target_ref = None;
+    }
+    present == expected && wanted.labels().iter().all(|(name, value)| found.labels().get(name) == Some(value))
 }
 
 /// Creates the Service if it is missing, and updates it if it differs.
@@ -384,26 +409,30 @@ async fn ensure(
     key: &ClusterKey,
     uid: &str,
     config: &ServiceConfig,
+    options: &ServiceOptions,
 ) -> Result<(), RoutingError> {
-    if differs(services, key, uid, config).await? {
-        apply(services, &config.service, "apply the Service", &service(key, uid, config)).await?;
+    let (claim, wanted) = (read_claim(services, key, uid, config).await?, service(key, uid, config));
+    if claim == Claim::Missing {
+        Box::pin(options::create(services, &wanted, options)).await?;
+    }
+    if claim != Claim::AsWanted {
+        apply(services, &config.service, "apply the Service", &wanted).await?;
     }
     Ok(())
 }
 
-/// Checks whether the Service is missing or differs from the desired one. Fails if Baton does not own it.
-async fn differs(
+/// Compares the Service with the desired one. Fails if Baton does not own it.
+async fn read_claim(
     services: &Api<Service>,
     key: &ClusterKey,
     uid: &str,
     config: &ServiceConfig,
-) -> Result<bool, RoutingError> {
+) -> Result<Claim, RoutingError> {
     let name = &config.service;
     let found = within(BUDGET, "read the Service", services.get_opt(name)).await?;
     match claim(found.as_ref(), uid, &service(key, uid, config)) {
-        objects::Claim::Foreign(reason) => Err(RoutingError::Foreign { service: name.clone(), reason }),
-        objects::Claim::Missing | objects::Claim::Differs => Ok(true),
-        objects::Claim::AsWanted => Ok(false),
+        Claim::Foreign(reason) => Err(RoutingError::Foreign { service: name.clone(), reason }),
+        claim => Ok(claim),
     }
 }
 

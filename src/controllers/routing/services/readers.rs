@@ -12,11 +12,14 @@ use k8s_openapi::api::{
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
-    RoutingError, ServiceConfig, ensure,
+    RoutingError, ServiceConfig,
+    details::Details,
+    ensure,
     leftover::remove_one,
     objects::{Family, endpoint, is_of, made_by_baton, owned_by_uid, slice_name, slice_of},
 };
 use crate::{
+    controllers::model::desired::Desired,
     core::model::id::{ClusterKey, ServerAddr},
     k8s::{apply::apply, deadline::call},
 };
@@ -28,6 +31,7 @@ pub struct Readers {
     slices: Api<EndpointSlice>,
     key: ClusterKey,
     uid: String,
+    details: Details,
 }
 
 impl Readers {
@@ -36,7 +40,12 @@ impl Readers {
     pub fn new(client: &Client, key: ClusterKey, uid: &str) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
         let slices = Api::namespaced(client.clone(), &key.namespace);
-        Self { services, slices, key, uid: uid.to_owned() }
+        Self { services, slices, key, uid: uid.to_owned(), details: Details::default() }
+    }
+
+    /// Takes the servers' pods and the options of `service` from the spec.
+    pub(crate) fn update(&mut self, desired: &Desired, service: &str) {
+        self.details.update(desired, service);
     }
 
     /// Points the replica Service to the servers in `to`. Servers in `leaving` are marked as terminating, and get new
@@ -51,7 +60,7 @@ impl Readers {
         to: &BTreeSet<ServerAddr>,
         leaving: &BTreeSet<ServerAddr>,
     ) -> Result<bool, RoutingError> {
-        ensure(&self.services, &self.key, &self.uid, config).await?;
+        ensure(&self.services, &self.key, &self.uid, config, &self.details.options).await?;
         let params = ListParams::default().labels(&made_by_baton(&self.key));
         let mut found = call("list the EndpointSlices", self.slices.list(&params)).await?.items;
         found.retain(|slice| is_of(slice, config));
@@ -88,7 +97,10 @@ impl Readers {
         }
         let slice = |((family, port), endpoints)| {
             let name = format!("{}-{port}", slice_name(&config.service, family));
-            (name.clone(), slice_of(&self.key, &self.uid, config, name, family, port, endpoints))
+            (
+                name.clone(),
+                self.details.name_pods(slice_of(&self.key, &self.uid, config, name, family, port, endpoints)),
+            )
         };
         groups.into_iter().map(slice).collect()
     }

@@ -216,3 +216,20 @@ async fn slice_of_a_deleted_cluster_is_rewritten_with_the_new_owner() {
     let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
     assert_eq!(slice["metadata"]["ownerReferences"][0]["uid"], "uid-2");
 }
+
+/// AWS's `ip` targets need the pod: <https://github.com/kubernetes-sigs/aws-load-balancer-controller/blob/main/pkg/backend/endpoint_resolver.go>.
+#[tokio::test]
+async fn endpoint_names_its_pod_and_a_new_leader_keeps_it() {
+    let (server, proxy, primary) = (ApiServer::new(), addr("10.0.0.9:3306"), addr("10.0.0.1:3306"));
+    let (first, next) = (routing(&server), routing(&server));
+    first.set_proxy_pods([(&proxy, &"shop-proxy-a".to_owned())].into_iter());
+    first.set_front(Front::Proxies([proxy].into()));
+    next.set_front(Front::Unchanged);
+    for routing in [first, next] {
+        routing.ensure().await.unwrap();
+        routing.publish(Some(&primary)).await.unwrap();
+        let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
+        let pod = json!({ "kind": "Pod", "namespace": "default", "name": "shop-proxy-a" });
+        assert_eq!(slice["endpoints"][0]["targetRef"], pod);
+    }
+}
