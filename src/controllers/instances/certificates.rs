@@ -19,7 +19,10 @@ use rustls::{
     sign::CertifiedKey,
 };
 use serde_json::json;
-use x509_cert::der::Decode;
+use x509_cert::{
+    Certificate,
+    der::{Decode, EncodePem, pem::LineEnding},
+};
 
 use super::{
     secrets::{self, Content},
@@ -72,7 +75,8 @@ pub(super) async fn servers(api: &Api<Secret>, cluster: &Cluster) -> Result<Cont
         let secret = call("read the certificate's Secret", api.get_opt(given)).await?;
         let content = secret.as_ref().map(Content::of).ok_or_else(|| Error::from("it does not exist"));
         let checked = content
-            .and_then(|content| verify(&content, &cluster.dns_name(&cluster.instance_name(1))).map(|()| content));
+            .and_then(|content| verify(&content, &cluster.dns_name(&cluster.instance_name(1))).map(|()| content))
+            .and_then(with_whole_chain);
         let invalid = |error| {
             let message =
                 format!("Secret {given} cannot be used as a certificate for {}: {error}", cluster.dns_name("*"));
@@ -178,10 +182,37 @@ fn verify(content: &Content, host: &str) -> Result<(), Error> {
     Ok(())
 }
 
+/// Adds the intermediates of `tls.crt` to `ca.crt`, and checks that each chain ends in a root. MySQL 8.4 verifies its own
+/// certificate and each CA against `ca.crt` alone, and OpenSSL trusts no intermediate without its root.
+fn with_whole_chain(mut content: Content) -> Result<Content, Error> {
+    let (mut authorities, chain) = (parse_all(content.get(CA))?, parse_all(content.get(CERTIFICATE))?);
+    let mut bundle = content.get(CA).to_owned();
+    let subject = |it: &Certificate| it.tbs_certificate().subject().clone();
+    for sent in chain.into_iter().skip(1) {
+        // Only `ca.crt` can make a root trusted, and a cross-signed copy of a root would need another one.
+        if subject(&sent) != *sent.tbs_certificate().issuer()
+            && !authorities.iter().any(|it| subject(it) == subject(&sent))
+        {
+            bundle = format!("{}\n{}", bundle.trim_end(), sent.to_pem(LineEnding::LF)?);
+            authorities.push(sent);
+        }
+    }
+    let mut issuers = authorities.iter().map(|it| it.tbs_certificate().issuer());
+    if let Some(missing) = issuers.find(|issuer| !authorities.iter().any(|it| subject(it) == **issuer)) {
+        return Err(format!("MySQL needs the chain up to the root CA; add the certificate of {missing} to {CA}").into());
+    }
+    content.set(CA, bundle);
+    Ok(content)
+}
+
+fn parse_all(pem: &str) -> Result<Vec<Certificate>, Error> {
+    CertificateDer::pem_slice_iter(pem.as_bytes()).map(|der| Ok(Certificate::from_der(&der?)?)).collect()
+}
+
 /// Returns the time at which a certificate expires, in Unix seconds.
 pub(super) fn expiry_s(content: &Content) -> Option<i64> {
     let der = CertificateDer::from_pem_slice(content.get(CERTIFICATE).as_bytes()).ok()?;
-    let certificate = x509_cert::Certificate::from_der(&der).ok()?;
+    let certificate = Certificate::from_der(&der).ok()?;
     certificate.tbs_certificate().validity().not_after.to_unix_duration().as_secs().try_into().ok()
 }
 
@@ -254,5 +285,28 @@ mod tests {
             changes.extend((stored != before).then_some(second));
         }
         assert_eq!((changes, stored.get(CA)), (vec![1, 121, 241], new.get(CA)));
+    }
+
+    /// <https://docs.openssl.org/3.0/man1/openssl-verification-options/#trust-anchors>
+    #[test]
+    fn servers_get_the_whole_chain_or_the_missing_ca_is_named() {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let named = |name: &str| {
+            let mut params = rcgen::CertificateParams::default();
+            params.distinguished_name.push(rcgen::DnType::CommonName, name);
+            params
+        };
+        let signed = |name, by| named(name).signed_by(&key, &rcgen::Issuer::new(named(by), &key)).unwrap().pem();
+        let (root, middle, leaf) = (signed("root", "root"), signed("middle", "root"), signed("leaf", "middle"));
+        let bundle = |ca: &str, chain: &[&str]| {
+            let mut content = Content::default();
+            content.set(CA, ca);
+            content.set(CERTIFICATE, chain.concat());
+            with_whole_chain(content).map(|it| it.get(CA).to_owned()).map_err(|error| error.to_string())
+        };
+        let both = format!("{root}{middle}");
+        assert_eq!(bundle(&root, &[&leaf, &middle, &signed("root", "older")]).unwrap(), both);
+        assert_eq!(bundle(&both, &[&leaf, &middle]).unwrap(), both);
+        assert!(bundle(&middle, &[&leaf, &middle, &root]).unwrap_err().contains("CN=root to ca.crt"));
     }
 }
