@@ -7,13 +7,20 @@ use crate::core::{
 
 /// Age at which a binary log is purged by default, in seconds.
 pub(super) const KEEP_S: u64 = 86_400;
-/// Volume usage, in percent, from which binary logs are purged whatever their age.
-const URGENT_PERCENT: u32 = 90;
-/// Volume usage, in percent, from which binary logs are purged even if they have not been archived.
-const FULL_PERCENT: u32 = 95;
 
+/// Checks whether a volume is so full that binary logs are purged whatever their age.
 pub(super) fn is_urgent(volume: Option<Volume>) -> bool {
-    volume.is_some_and(|volume| volume.used_percent() >= URGENT_PERCENT)
+    lacks_space(volume, 90, 20)
+}
+
+/// Checks whether a volume is so full that binary logs are purged even if they have not been archived.
+fn is_full(volume: Option<Volume>) -> bool {
+    lacks_space(volume, 95, 10)
+}
+
+/// The share alone does not decide, because a volume can be a directory on a large disk.
+fn lacks_space(volume: Option<Volume>, used_percent: u32, free_gib: u64) -> bool {
+    volume.is_some_and(|volume| volume.used_percent() >= used_percent && volume.available < free_gib << 30)
 }
 
 /// Returns the request that purges only what every server has executed, or `None` if some server was never probed.
@@ -27,7 +34,7 @@ pub(super) fn purge(
 ) -> Option<Purge> {
     let servers = snapshot.servers.values().filter(|state| !state.is_binlog_reader());
     let sets: Option<Vec<GtidSet>> = servers.map(|state| Some(state.last.as_ref()?.executed.clone())).collect();
-    let archived = archived.filter(|_| volume.is_none_or(|volume| volume.used_percent() < FULL_PERCENT));
+    let archived = archived.filter(|_| !is_full(volume));
     let common = sets?.into_iter().chain(archived.cloned()).reduce(|common, set| common.intersect(&set))?;
     Some(Purge { replicated: common.to_string(), min_age_s: if is_urgent(volume) { 0 } else { keep_s } })
 }
@@ -61,5 +68,15 @@ mod tests {
         assert_eq!(purge(&snapshot, full, Some(&archived)), purge(&snapshot, full, None));
         snapshot.adopt([&addr("new")]);
         assert_eq!(purge(&snapshot, full, None), None);
+    }
+
+    /// kind's volumes have the size of the host's disk: <https://github.com/rancher/local-path-provisioner#cons>.
+    #[test]
+    fn large_disk_with_free_space_keeps_its_logs() {
+        let verdicts = [50, 15, 5].map(|free_gib| {
+            let volume = Some(Volume { total: 1000 << 30, available: free_gib << 30 });
+            (is_urgent(volume), is_full(volume))
+        });
+        assert_eq!(verdicts, [(false, false), (true, false), (true, true)]);
     }
 }
