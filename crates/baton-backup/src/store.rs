@@ -105,7 +105,7 @@ impl Location {
         let built: object_store::Result<Arc<dyn ObjectStore>> = match place {
             Self::S3 { bucket, endpoint, region } => {
                 let mut builder = s3(credentials)?.with_bucket_name(bucket);
-                builder = endpoint.iter().fold(builder, AmazonS3Builder::with_endpoint);
+                builder = endpoint.iter().fold(builder, |builder, url| at_endpoint(builder, url, bucket));
                 builder = region.iter().fold(builder, AmazonS3Builder::with_region);
                 if checksums {
                     builder = builder.with_checksum_algorithm(Checksum::SHA256);
@@ -155,6 +155,22 @@ fn s3(credentials: Option<&Credentials>) -> Result<AmazonS3Builder, String> {
     } else {
         builder
     })
+}
+
+/// Sets the endpoint. Alibaba OSS and Tencent COS need the bucket in the host name, and get single deletes, because OSS
+/// lacks S3's bulk delete.
+fn at_endpoint(builder: AmazonS3Builder, url: &str, bucket: &str) -> AmazonS3Builder {
+    let (scheme, address) = url.trim_end_matches('/').split_once("://").unwrap_or_default();
+    let host = address.split([':', '/']).next().unwrap_or_default().to_lowercase();
+    let is_hosted = [".aliyuncs.com", ".myqcloud.com", ".tencentcos.cn"].iter().any(|domain| host.ends_with(domain));
+    if !is_hosted {
+        return builder.with_endpoint(url);
+    }
+    let address = address.strip_prefix(&format!("{bucket}.")).unwrap_or(address);
+    builder
+        .with_endpoint(format!("{scheme}://{bucket}.{address}"))
+        .with_virtual_hosted_style_request(true)
+        .with_disable_bulk_delete(true)
 }
 
 fn gcs(credentials: Option<&Credentials>) -> Result<GoogleCloudStorageBuilder, String> {
@@ -238,6 +254,22 @@ mod tests {
         {
             let error = location.open(Some(&secret("other", "x")), RetryConfig::default()).unwrap_err();
             assert_eq!(error, format!("the bucket's Secret has no key {key}"));
+        }
+    }
+
+    /// <https://www.alibabacloud.com/help/en/oss/developer-reference/compatibility-with-amazon-s3> and
+    /// <https://cloud.tencent.com/document/faq/436/102489>.
+    #[test]
+    fn oss_and_cos_get_the_bucket_in_the_host_name_and_single_deletes() {
+        use object_store::aws::AmazonS3ConfigKey::{DisableBulkDelete, Endpoint, VirtualHostedStyleRequest};
+        for (url, expected, hosted) in [
+            ("https://oss-cn-hangzhou.aliyuncs.com/", "https://shop.oss-cn-hangzhou.aliyuncs.com", "true"),
+            ("https://shop.cos.ap-beijing.myqcloud.com:443", "https://shop.cos.ap-beijing.myqcloud.com:443", "true"),
+            ("http://shop.example:9000", "http://shop.example:9000", "false"),
+        ] {
+            let builder = at_endpoint(AmazonS3Builder::new(), url, "shop");
+            let keys = [Endpoint, VirtualHostedStyleRequest, DisableBulkDelete];
+            assert_eq!(keys.map(|key| builder.get_config_value(&key).unwrap()), [expected, hosted, hosted]);
         }
     }
 }

@@ -61,7 +61,8 @@ impl Repository {
         let listed =
             self.attempt("list", directory, |store| async move { store.list_with_delimiter(Some(path)).await });
         let names = listed.await?.common_prefixes.into_iter().filter_map(|path| Some(path.filename()?.to_owned()));
-        Ok(BTreeSet::from_iter(names).into_iter().collect())
+        // Only root can read this directory of an ext4 volume.
+        Ok(BTreeSet::from_iter(names.filter(|name| name != "lost+found")).into_iter().collect())
     }
 
     /// Returns the path of a directory, if the repository is on a volume.
