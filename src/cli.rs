@@ -205,7 +205,7 @@ struct Operator {
 #[must_use]
 pub fn main() -> ExitCode {
     if plugin::is_called() {
-        return plugin::run(plugin::Plugin::parse());
+        return plugin::main();
     }
     match Cli::parse().command {
         Command::Crds => print(crds::render()),

@@ -1,6 +1,8 @@
 //! Entry point of `kubectl baton`: parses the arguments, sets up the terminal and dispatches to the commands.
 
 mod arguments;
+mod complete;
+mod help;
 pub mod search;
 pub mod time;
 
@@ -25,13 +27,15 @@ use crate::{
 
 /// Executable name by which kubectl finds the plugin.
 const NAME: &str = "kubectl-baton";
+/// Executable name by which kubectl finds the plugin's completion.
+const COMPLETER: &str = "kubectl_complete-baton";
 
 /// Inspect and operate the MySQL clusters that Baton manages.
 ///
 /// Exit codes: 0 success; 1 failure; 2 usage error; 3 refused, nothing was changed; 4 --timeout expired; 130
 /// interrupted by Ctrl-C. After 4 and 130, the requested action continues.
 #[derive(Debug, Parser)]
-#[command(name = NAME, bin_name = "kubectl baton", version)]
+#[command(name = NAME, bin_name = "kubectl baton", version, help_template = help::template())]
 pub struct Plugin {
     #[command(flatten)]
     flags: ConnectionFlags,
@@ -53,38 +57,58 @@ struct ConnectionFlags {
     kubeconfig: Option<std::ffi::OsString>,
 }
 
-/// Checks whether the program was invoked under the plugin's name, `kubectl-baton`.
+/// Checks whether the program was invoked under one of the names by which kubectl calls the plugin.
 pub fn is_called() -> bool {
-    env::args_os().next().is_some_and(|program| Path::new(&program).file_name().is_some_and(|name| name == NAME))
+    is_named(NAME) || is_named(COMPLETER)
+}
+
+fn is_named(name: &str) -> bool {
+    env::args_os().next().is_some_and(|program| Path::new(&program).file_stem().is_some_and(|stem| stem == name))
+}
+
+/// Runs the command line of this process.
+pub fn main() -> ExitCode {
+    if !is_named(COMPLETER) {
+        return run(Plugin::parse());
+    }
+    let words: Vec<_> = env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
+    block_on(async { print(Box::pin(complete::answer(&words)).await.as_bytes()) })
+}
+
+fn print(text: &[u8]) -> Result<CommandOutcome, PluginError> {
+    io::stdout().write_all(text)?;
+    Ok(CommandOutcome::Done)
+}
+
+fn block_on(command: impl Future<Output = Result<CommandOutcome, PluginError>>) -> ExitCode {
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => exit_code(runtime.block_on(command)),
+        Err(error) => fail(&error.to_string(), 1),
+    }
 }
 
 pub fn run(plugin: Plugin) -> ExitCode {
     if let Command::Completion { shell } = plugin.command {
         let mut script = Vec::new();
         clap_complete::generate(shell, &mut Plugin::command(), NAME, &mut script);
-        return exit_code(io::stdout().write_all(&script).map(|()| CommandOutcome::Done).map_err(Into::into));
+        return exit_code(print(&script));
     }
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return fail(&error.to_string(), 1),
-    };
     let target = Target {
         kubeconfig: plugin.flags.kubeconfig.filter(|it| !it.is_empty()).map(Into::into),
         context: plugin.flags.context.filter(|it| !it.is_empty()),
         namespace: plugin.flags.namespace.filter(|it| !it.is_empty()),
     };
-    let outcome = runtime.block_on(async {
+    block_on(async {
         let access = Access::new(target.clone()).await?;
         let mut session = Session { access, terminal: terminal() };
-        let shows_status =
-            matches!(plugin.command, Command::Status(_) | Command::Explain { .. } | Command::Doctor { .. });
+        let is_doctor = matches!(plugin.command, Command::Doctor { .. });
+        let shows_status = is_doctor || matches!(plugin.command, Command::Status(_) | Command::Explain { .. });
         let outcome = Box::pin(command(&mut session, &target, plugin.command)).await?;
-        if shows_status {
-            presence::warn_without_operator(&mut session).await?;
+        if shows_status && !presence::check(&mut session, is_doctor).await? {
+            return Ok(CommandOutcome::Failed);
         }
         Ok(outcome)
-    });
-    exit_code(outcome)
+    })
 }
 
 fn exit_code(outcome: Result<CommandOutcome, PluginError>) -> ExitCode {

@@ -1,7 +1,5 @@
 //! Entry point of `kubectl-baton`.
 
-use clap::Parser;
-
 fn main() -> std::process::ExitCode {
-    baton_plugin::cli::run(Parser::parse())
+    baton_plugin::cli::main()
 }

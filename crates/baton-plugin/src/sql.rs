@@ -83,8 +83,12 @@ pub(super) fn client(access: &Access, target: &Target, pod: &str, terminal: bool
     let mut kubectl = exec(access, target);
     kubectl.arg("-i").args(terminal.then_some("-t"));
     // The prefix keeps kubectl from reading a name from the status as a flag.
-    kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--", "mysql"]);
-    kubectl.arg(format!("--defaults-file={CLIENT_OPTIONS}")).arg(UTF8);
+    kubectl.arg(format!("pod/{pod}")).args(["-c", CONTAINER, "--"]);
+    if terminal {
+        // The official image sets no locale, and the client's line editor then drops all but ASCII.
+        kubectl.args(["env", "LC_ALL=C.UTF-8"]);
+    }
+    kubectl.arg("mysql").arg(format!("--defaults-file={CLIENT_OPTIONS}")).arg(UTF8);
     kubectl
 }
 
@@ -162,7 +166,8 @@ mod tests {
         let target = Target { kubeconfig: Some("/k".into()), context: Some("east".to_owned()), namespace: None };
         assert_eq!(
             line(&managed(), &target, Server::Primary, true).await,
-            "--kubeconfig|/k|--context|east|--namespace|prod|exec|-i|-t|pod/shop-1|-c|mysql|--|mysql|\
+            "--kubeconfig|/k|--context|east|--namespace|prod|exec|-i|-t|pod/shop-1|-c|mysql|--|\
+             env|LC_ALL=C.UTF-8|mysql|\
              --defaults-file=/run/baton/client.cnf|--default-character-set=utf8mb4|--init-command=SET autocommit = 1|\
              -e|DO 1"
         );

@@ -143,12 +143,13 @@ pub(super) fn headline(cluster: &MysqlCluster, pods: &PodNames) -> String {
     format!("{name}: {primary}{epoch}{domain}\n{pause}")
 }
 
-/// Formats one cluster's conditions, servers, settings, instances, problems, quarantined servers, and latest failover and
-/// switchover.
+/// Formats one cluster, starting with what needs attention.
 fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let status = cluster.status.clone().unwrap_or_default();
     let parts = [
         headline(cluster, pods),
+        problem_list(&status.analyses, pods, now),
+        quarantined(&status.quarantined, pods),
         conditions(&status, pods, now),
         servers(&status, pods),
         status.effective.as_ref().map(settings).unwrap_or_default(),
@@ -156,8 +157,6 @@ fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, no
         instances::rollout(cluster, now),
         super::standby::summary(cluster),
         backups::summary(cluster, now),
-        problem_list(&status.analyses, pods, now),
-        quarantined(&status.quarantined, pods),
         last(records, pods, now),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
@@ -168,13 +167,15 @@ fn conditions(status: &MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> S
         let since = times::age(found.last_transition_time.0, now);
         vec![found.type_.clone(), found.status.clone(), found.reason.clone(), since, pods.in_text(&found.message)]
     };
-    match status.conditions.is_empty() {
-        true => String::new(),
-        false => table(
-            &["CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE"],
-            &status.conditions.iter().map(row).collect::<Vec<_>>(),
-        ),
-    }
+    let mut conditions = Vec::from_iter(&status.conditions);
+    conditions.sort_by_key(|found| !needs_attention(found));
+    let rows = Vec::from_iter(conditions.into_iter().map(row));
+    if rows.is_empty() { String::new() } else { table(&["CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE"], &rows) }
+}
+
+fn needs_attention(condition: &Condition) -> bool {
+    let reports_problem = ["Stalled", "SpecWarning"].contains(&condition.type_.as_str());
+    (condition.status == "True") == reports_problem
 }
 
 fn servers(status: &MysqlClusterStatus, pods: &PodNames) -> String {

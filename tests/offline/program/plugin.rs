@@ -31,11 +31,11 @@ fn binary_named_kubectl_baton_runs_as_the_plugin() {
 #[test]
 fn every_plugin_command_is_documented() {
     let (_, help) = run("kubectl-baton", &["--help"]);
-    let commands = help.split_once("Commands:\n").unwrap().1.split_once("\n\n").unwrap().0;
-    let commands: Vec<_> = commands.lines().filter_map(|line| line.split_whitespace().next()).collect();
+    let commands = help.split_once("Inspect:\n").unwrap().1.split_once("\n\nWhich").unwrap().0;
+    let commands: Vec<_> = commands.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
     assert!(commands.len() > 10, "{help}");
     let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/kubectl-baton.md")).unwrap();
-    for command in commands.into_iter().filter(|command| *command != "help") {
+    for command in commands {
         assert!(page.contains(&format!("`{command}")), "docs/kubectl-baton.md does not have {command}");
     }
 }
@@ -105,5 +105,35 @@ async fn kubeconfig_and_connection_flags_work_as_in_kubectl() {
         command.args(["kubectl", "status"]).args(flags).current_dir(folder.path()).env("KUBECONFIG", "missing::config");
         let error = String::from_utf8(command.output().await.unwrap().stderr).unwrap();
         assert!(error.contains(&format!("/namespaces/{namespace}/mysqlclusters None")), "{error}");
+    }
+}
+
+/// <https://github.com/kubernetes/sample-cli-plugin#shell-completion>
+#[tokio::test(flavor = "multi_thread")]
+async fn kubectl_gets_completions_for_commands_flags_and_clusters() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let kubeconfig = serde_json::json!({
+        "current-context": "c",
+        "contexts": [{ "name": "c", "context": { "cluster": "c" } }],
+        "clusters": [{ "name": "c", "cluster": { "server": format!("http://{}", listener.local_addr().unwrap()) } }],
+    });
+    let list = axum::routing::get(async || r#"{"metadata": {}, "items": [{"metadata": {"name": "shop"}}]}"#);
+    let api = axum::Router::new().route("/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlclusters", list);
+    tokio::spawn(axum::serve(listener, api).into_future());
+    let folder = Folder::new().unwrap();
+    let path = folder.path().join("config");
+    fs::write(&path, kubeconfig.to_string()).unwrap();
+    for (typed, expected) in [
+        ("sw", "switchover\n:4\n"),
+        ("switchover shop --dr", "--dry-run\n:4\n"),
+        ("status -o j", "json\n:4\n"),
+        ("-n prod switchover --dry-run ", "shop\n:4\n"),
+        ("hooks test --namespace=prod s", "shop\n:4\n"),
+        ("-nprod status shop ", ":4\n"),
+        ("status ", ":4\n"),
+        ("load shop ", ":0\n"),
+    ] {
+        let words = Vec::from_iter(["--kubeconfig", path.to_str().unwrap()].into_iter().chain(typed.split(' ')));
+        assert_eq!(run("kubectl_complete-baton", &words), (0, expected.to_owned()), "{typed}");
     }
 }

@@ -36,26 +36,36 @@ pub(super) enum Command {
     /// Predict how Baton would react to a failure, without changing anything.
     #[command(subcommand)]
     Simulate(Simulate),
-    /// List the problems that endanger failover or durability, with the statements that fix them. Exits with 1 if there
-    /// are any.
+    /// List the problems that endanger failover or durability, with the statements that fix them.
+    ///
+    /// Exits with 1 if there are any, or if no operator runs.
     Doctor {
         /// Name of the MysqlCluster. Default: all clusters in the namespace.
         cluster: Option<String>,
         #[command(flatten)]
         print: OutputFlag,
     },
-    /// Move the primary role from a healthy primary to a replica. Rolls back if it fails before the promotion.
+    /// Move the primary role from a healthy primary to a replica.
+    ///
+    /// Rolls back if it fails before the promotion.
     Switchover(Switchover),
     /// Force a failover from an unhealthy primary. For a healthy primary, use switchover.
     Failover(Failover),
-    /// Resolve a blocked or refused failover, or a split brain: compare the servers, propose a primary, name what would
-    /// be lost, and promote that server after confirmation.
+    /// Resolve a blocked or refused failover, or a split brain.
+    ///
+    /// Compares the servers, proposes a primary, names what would be lost, and promotes that server after confirmation.
     Recover(Recover),
-    /// Open a mysql session on the primary, or on another server that Baton runs. Requires kubectl.
+    /// Open a mysql session on the primary, or on another server that Baton runs.
+    ///
+    /// Requires kubectl.
     Sql(Sql),
-    /// Load a dump from mysqldump or mariadb-dump into all instances, and print what was changed. Requires kubectl.
+    /// Load a dump from mysqldump or mariadb-dump into all instances, and print what was changed.
+    ///
+    /// Requires kubectl.
     Load(Load),
-    /// Forward a local port to the primary, also after a failover, until Ctrl-C. Requires kubectl.
+    /// Forward a local port to the primary, also after a failover, until Ctrl-C.
+    ///
+    /// Requires kubectl.
     PortForward {
         /// Name of the MysqlCluster.
         cluster: String,
@@ -82,14 +92,18 @@ pub(super) enum Command {
     Backup(Backup),
     /// Create a new cluster from a cluster's backups, and print the progress.
     Restore(Restore),
-    /// Find the archived transactions that dropped or truncated a table, newest first. Requires kubectl.
+    /// Find the archived transactions that dropped or truncated a table, newest first.
+    ///
+    /// Requires kubectl.
     FindDrop {
         /// Name of the MysqlCluster.
         cluster: String,
         #[command(flatten)]
         search: crate::cli::search::Drops,
     },
-    /// Find the archived transactions that changed a table, with their row counts, newest first. Requires kubectl.
+    /// Find the archived transactions that changed a table, with their row counts, newest first.
+    ///
+    /// Requires kubectl.
     FindChanges {
         /// Name of the MysqlCluster.
         cluster: String,
@@ -98,7 +112,9 @@ pub(super) enum Command {
     },
     /// Test the restore of a backup or a time in a Job, and print the progress.
     TestRestore(TestRestore),
-    /// List, verify or delete what a cluster's repository holds. Requires kubectl.
+    /// List, verify or delete what a cluster's repository holds.
+    ///
+    /// Requires kubectl.
     Repository {
         /// Name of the MysqlCluster.
         cluster: String,
@@ -109,8 +125,9 @@ pub(super) enum Command {
     Pause(Pause),
     /// Resume automatic actions for a paused cluster.
     Resume(Pause),
-    /// Start or end maintenance of a server. Baton does not promote, repair or automatically fail over a server under
-    /// maintenance.
+    /// Start or end maintenance of a server.
+    ///
+    /// Baton does not promote, repair or automatically fail over a server under maintenance.
     Maintenance(Maintenance),
     /// Acknowledge failovers, which ends the cooldown that blocks the next automatic failover.
     Ack(Ack),
@@ -129,6 +146,8 @@ pub(super) enum Command {
     /// Collect a cluster's resources, Events and logs in a support bundle, with secrets redacted.
     Report(Report),
     /// Print a shell completion script for `kubectl-baton`.
+    ///
+    /// For `kubectl baton <TAB>`, link this program as `kubectl_complete-baton` in a directory of PATH instead.
     Completion {
         /// Shell to generate the script for.
         shell: clap_complete::Shell,
