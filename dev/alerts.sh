@@ -16,5 +16,5 @@ promtool="$(dev/debian/fetch.sh promtool)/promtool"
 folder="$(mktemp -d)"
 trap 'rm -r "$folder"' EXIT
 queries charts/baton/files/dashboards/*.json >"$folder/dashboards.yaml"
-"$promtool" check rules charts/baton/files/alerts.yaml "$folder/dashboards.yaml"
+"$promtool" check rules charts/baton/files/alerts*.yaml "$folder/dashboards.yaml"
 "$promtool" test rules tests/alerts/*.yaml

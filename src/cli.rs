@@ -79,6 +79,9 @@ enum Command {
         /// version's docs/ directory.
         #[arg(long, env = "BATON_RUNBOOKS", default_value = monitoring::RUNBOOKS)]
         runbooks: String,
+        /// Print only the essential alerts, for the states in which writes stop or data is at risk.
+        #[arg(long)]
+        essential: bool,
     },
     /// Convert an orchestrator or MHA configuration to Baton manifests, and report how each setting was handled.
     #[command(subcommand)]
@@ -210,7 +213,8 @@ pub fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Crds => print(crds::render()),
         Command::Openapi => print(openapi::render()),
-        Command::Alerts { runbooks } => print(monitoring::rules(&runbooks)),
+        Command::Alerts { runbooks, essential: true } => print(monitoring::essential_rules(&runbooks)),
+        Command::Alerts { runbooks, essential: false } => print(monitoring::rules(&runbooks)),
         Command::Operator(operator) => run(*operator),
         Command::Job(job) => job::run(job),
         Command::Instance(command) => instance::run(command),

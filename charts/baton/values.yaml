@@ -171,6 +171,8 @@ metrics:
   # PrometheusRule with the alerts. Without the Prometheus Operator, use files/alerts.yaml or `baton alerts`.
   rules:
     enabled: false
+    # Install only the essential alerts, for the states in which writes stop or data is at risk.
+    essential: false
     # Labels by which your Prometheus selects the PrometheusRule.
     selectorLabels: {}
     # Extra labels for each alert.

@@ -13,7 +13,7 @@ metadata:
     {{- end }}
 spec:
   groups:
-    {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
+    {{- range (.Files.Get (empty $settings.essential | ternary "files/alerts.yaml" "files/alerts-essential.yaml") | fromYaml).groups }}
     {{- $rules := list }}
     {{- range .rules }}
     {{- if not (has .alert $settings.disabled) }}

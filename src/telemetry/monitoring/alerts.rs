@@ -3,6 +3,8 @@
 //! An analysis alert does not fire for a normal failover, because Baton resolves the problem before the alert's `for`
 //! duration has passed. Every operator replica exports series for each cluster, and `max by (cluster)` merges them.
 
+mod essential;
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -360,6 +362,15 @@ impl Rules {
                 group("baton-clusters", own(CLUSTERS, CLUSTER)),
             ],
         }
+    }
+
+    /// Returns the essential set, in which two alerts stand for those of the analyses.
+    pub(super) fn essential(runbooks: &str) -> Self {
+        let all = Self::new(runbooks).groups.into_iter().flat_map(|group| group.rules);
+        let kept = all.filter(|rule| essential::KEPT.contains(&rule.alert.as_str()));
+        let summaries = essential::summaries()
+            .map(|(alert, expr)| Rule { expr, ..alert.rule(CLUSTER, runbooks.trim_end_matches('/')) });
+        Self { groups: vec![Group { name: "baton-essential", rules: summaries.into_iter().chain(kept).collect() }] }
     }
 }
 
