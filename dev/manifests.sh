@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes what the chart makes: with its defaults manifests/baton.yaml, for people who use kubectl and not helm, and with
+# Writes what the chart makes: manifests/baton*.yaml with its defaults and each preset, for use without Helm, and with
 # each tests/chart/NAME.values.yaml the file beside it, so that a change of the chart is seen.
 #
 # usage: dev/manifests.sh [--check]     --check: writes nothing, fails when a file is not current
@@ -15,10 +15,10 @@ render() {
     sed -e '/^ *helm.sh\/chart:/d' -e '/^# Source:/d' -e 's/managed-by: Helm$/managed-by: kubectl/'
 }
 
-# plain: with its defaults, in a namespace of its own. The request to keep resources means nothing to kubectl either.
+# plain [PRESET]: in a namespace of its own. The request to keep resources means nothing to kubectl either.
 plain() {
-  cat <<'HEADER'
-# Generated from charts/baton by dev/manifests.sh: kubectl apply --server-side -f manifests/baton.yaml
+  cat <<HEADER
+# Generated from charts/baton by dev/manifests.sh: kubectl apply --server-side -f manifests/baton${1:+-$1}.yaml
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -26,7 +26,7 @@ metadata:
   labels:
     pod-security.kubernetes.io/enforce: restricted
 HEADER
-  render --set crds.keep=false
+  render --set crds.keep=false --set "preset=${1:-}"
 }
 
 # trim: removes the empty lines at the end of each YAML document. Helm versions differ in those.
@@ -43,11 +43,11 @@ keep() {
   fi
 }
 
-# alerts: the chart's PrometheusRule, as Prometheus reads it.
+# alerts ESSENTIAL: the chart's PrometheusRule, as Prometheus reads it.
 alerts() {
   local rules
   rules="$(mktemp)"
-  render --set metrics.rules.enabled=true --show-only templates/prometheusrule.yaml |
+  render --set "metrics.rules.enabled=true,metrics.rules.essential=$1" --show-only templates/prometheusrule.yaml |
     sed -n '/^spec:$/,$ s/^  //p' >"$rules"
   "$(dev/debian/fetch.sh promtool)/promtool" check rules "$rules" >&2
   rm "$rules"
@@ -64,6 +64,13 @@ openshift() {
     die "the chart does not grant endpointslices/restricted on OpenShift"
 }
 
+# preset_equals PRESET VALUES
+preset_equals() {
+  local expected
+  expected="$(render --set "crds.install=false,$2")"
+  [ "$(render --set "crds.install=false,preset=$1")" = "$expected" ] || die "preset=$1 differs from $2"
+}
+
 case "${1:-}" in
   '') check= ;;
   --check) check=1 ;;
@@ -71,10 +78,15 @@ case "${1:-}" in
 esac
 "$helm" lint --strict --quiet charts/baton >&2
 keep manifests/baton.yaml plain
+for preset in existing instances; do keep "manifests/baton-$preset.yaml" plain "$preset"; done
 for values in tests/chart/*.values.yaml; do
   "$helm" lint --strict --quiet --values "$values" charts/baton >&2
   # The definitions are generated, and in manifests/baton.yaml.
   keep "${values%.values.yaml}.yaml" render --values "$values" --set crds.install=false
 done
 openshift
-alerts
+preset_equals existing 'jobs.enabled=true,jobs.waiting=2,jobs.namespaces={baton,default},fleets.enabled=true'
+preset_equals 'existing,jobs.waiting=0,namespaces={shop}' 'jobs.enabled=true,namespaces={shop},fleets.enabled=true'
+preset_equals instances instances.enabled=true,backups.enabled=true,proxy.enabled=true,users.enabled=true
+alerts false
+alerts true

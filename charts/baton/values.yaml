@@ -1,5 +1,9 @@
 # Default values. README.md describes them, and values.schema.json rejects unknown or invalid ones.
 
+# Turns on the features for one use, in addition to those that are enabled below.
+# existing: jobs, with two waiting Jobs, and fleets. instances: instances, backups, proxy and users.
+preset: ""
+
 # Number of operator replicas. One is the leader; a standby takes over when the Lease expires.
 replicaCount: 2
 
@@ -52,14 +56,15 @@ jobs:
   # If false, the operator executes failovers itself, and hooks cannot run.
   enabled: false
   # Cluster namespaces in which the operator may create Jobs, and the chart creates their ServiceAccount.
-  # Defaults to `namespaces`, or to the release namespace if that is empty too.
+  # Defaults to `namespaces`, or to the release namespace if that is empty too. The preset `existing` then adds `default`.
   namespaces: []
   serviceAccount:
     create: true
     name: baton-job
   # Number of Jobs that wait for failovers in each namespace with clusters, and as many for hooks, so that no pod starts
   # during an outage. 2 survives the loss of a node. With 0, each Job starts when it is needed.
-  waiting: 0
+  # Defaults to 0, or to 2 with the preset `existing`.
+  waiting: null
   # Placement of Job pods. Without tolerations of their own, they get the operator's.
   nodeSelector: {}
   tolerations: []

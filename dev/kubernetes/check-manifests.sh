@@ -20,7 +20,7 @@ oldest="$(grep -oP "kubernetes-server=\K\d+\.\d+" dev/conda/fetch.sh | sort -V |
 for namespace in baton shop billing; do
   kube get namespace "$namespace" >/dev/null 2>&1 || kube create namespace "$namespace" >/dev/null
 done
-validate manifests/baton.yaml
+for manifest in manifests/baton*.yaml; do validate "$manifest"; done
 # PodMonitor is defined by the Prometheus Operator, not by Kubernetes.
 awk -v RS='\n---\n' -v ORS='\n---\n' '!/apiVersion: monitoring.coreos.com/' tests/chart/everything.yaml | validate -
 say "- Kubernetes $(kube get --raw /version | jq -r .gitVersion) accepts the manifests"

@@ -25,6 +25,7 @@ mod installations;
 mod jobs;
 mod krew;
 mod limits;
+mod load_balancer;
 mod misconfigured;
 mod orchestrator;
 mod ownership;

@@ -37,21 +37,37 @@
 {{- end -}}
 
 {{- /* "true" or empty. After `helm upgrade --reuse-values` from an older chart, these sections of the values are missing. */ -}}
-{{- define "baton.instancesEnabled" }}{{ if (.Values.instances).enabled }}true{{ end }}{{ end -}}
-{{- define "baton.backupsEnabled" }}{{ if (.Values.backups).enabled }}true{{ end }}{{ end -}}
-{{- define "baton.proxyEnabled" }}{{ if (.Values.proxy).enabled }}true{{ end }}{{ end -}}
-{{- define "baton.usersEnabled" }}{{ if (.Values.users).enabled }}true{{ end }}{{ end -}}
+{{- define "baton.instancesEnabled" }}{{ if or (.Values.instances).enabled (eq (toString .Values.preset) "instances") }}true{{ end }}{{ end -}}
+{{- define "baton.backupsEnabled" }}{{ if or (.Values.backups).enabled (eq (toString .Values.preset) "instances") }}true{{ end }}{{ end -}}
+{{- define "baton.proxyEnabled" }}{{ if or (.Values.proxy).enabled (eq (toString .Values.preset) "instances") }}true{{ end }}{{ end -}}
+{{- define "baton.usersEnabled" }}{{ if or (.Values.users).enabled (eq (toString .Values.preset) "instances") }}true{{ end }}{{ end -}}
+{{- define "baton.jobsEnabled" }}{{ if or .Values.jobs.enabled (eq (toString .Values.preset) "existing") }}true{{ end }}{{ end -}}
+{{- define "baton.fleetsEnabled" }}{{ if or .Values.fleets.enabled (eq (toString .Values.preset) "existing") }}true{{ end }}{{ end -}}
+
+{{- /* The number of waiting Jobs, or empty for none. */ -}}
+{{- define "baton.waitingJobs" -}}
+{{- if and (kindIs "invalid" .Values.jobs.waiting) (eq (toString .Values.preset) "existing") }}2{{ else }}{{ .Values.jobs.waiting | default "" }}{{ end -}}
+{{- end -}}
+
+{{- /* Tells how to turn a feature on. Takes a list of the root context and the feature's key in the values. */ -}}
+{{- define "baton.enable" -}}
+{{- $release := (first .).Release -}}
+upgrade the chart with {{ last . }}.enabled=true: helm upgrade {{ $release.Name }} charts/baton --namespace {{ $release.Namespace }} --reset-then-reuse-values --set {{ last . }}.enabled=true (without Helm, apply manifests/baton-{{ has (last .) (list "jobs" "fleets") | ternary "existing" "instances" }}.yaml)
+{{- end -}}
 
 {{- /* Rejects conflicting values when the chart is rendered, before anything is applied. */ -}}
 {{- define "baton.check" -}}
 {{- if not .Values.rbac.clusterWide -}}
+{{- if .Values.preset -}}
+{{- fail "a preset requires rbac.clusterWide=true, because its admission policies are cluster-scoped" -}}
+{{- end -}}
 {{- if not .Values.namespaces -}}
 {{- fail "rbac.clusterWide=false requires namespaces; list the namespaces that the operator manages" -}}
 {{- end -}}
 {{- if .Values.crds.install -}}
 {{- fail "rbac.clusterWide=false cannot install the CRDs, which are cluster-scoped; set crds.install=false and ask a cluster administrator to install them" -}}
 {{- end -}}
-{{- if or .Values.jobs.enabled .Values.fleets.enabled -}}
+{{- if or (include "baton.jobsEnabled" .) (include "baton.fleetsEnabled" .) -}}
 {{- fail "jobs.enabled and fleets.enabled require rbac.clusterWide=true, because their admission policies are cluster-scoped" -}}
 {{- end -}}
 {{- if include "baton.instancesEnabled" . -}}
@@ -151,7 +167,8 @@
 
 {{- /* The namespaces in which Jobs may run, as JSON. A Job runs in the namespace of its MysqlCluster. */ -}}
 {{- define "baton.jobNamespaces" -}}
-{{- $namespaces := .Values.jobs.namespaces | default .Values.namespaces | default (list .Release.Namespace) -}}
+{{- $fallback := list .Release.Namespace (eq (toString .Values.preset) "existing" | ternary "default" .Release.Namespace) | uniq -}}
+{{- $namespaces := .Values.jobs.namespaces | default .Values.namespaces | default $fallback -}}
 {{- toJson (dict "names" $namespaces) -}}
 {{- end -}}
 
@@ -189,7 +206,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlclusters, mysqlfailovers]
   verbs: [patch]
-{{- if .Values.fleets.enabled }}
+{{- if include "baton.fleetsEnabled" . }}
 - apiGroups: [mysql.baton.dev]
   resources: [mysqlfleets]
   verbs: [get, list, watch]
@@ -372,7 +389,7 @@ variables.new.?instances.orValue(null) != null && variables.new.?instances != va
 {{/* Environment variables for the optional settings of Job pods. "$$" keeps Kubernetes from expanding $(NAME) in a value. */}}
 {{- define "baton.jobPodEnv" -}}
 {{- with .Values.jobs }}
-{{- $options := dict "POD_LABELS" .podLabels "POD_ANNOTATIONS" .podAnnotations "POD_SECURITY_CONTEXT" .podSecurityContext "HOOK_RESOURCES" .hookResources "WAITING" .waiting "PLACEMENT" dict }}
+{{- $options := dict "POD_LABELS" .podLabels "POD_ANNOTATIONS" .podAnnotations "POD_SECURITY_CONTEXT" .podSecurityContext "HOOK_RESOURCES" .hookResources "WAITING" (include "baton.waitingJobs" $ | int) "PLACEMENT" dict }}
 {{- range $key, $value := dict "nodeSelector" .nodeSelector "tolerations" (.tolerations | default $.Values.tolerations) "affinity" .affinity "priorityClassName" .priorityClassName }}
 {{- if $value }}
 {{- $_ := set $options.PLACEMENT $key $value }}

@@ -35,7 +35,7 @@ spec:
   validations:
     {{- if not (include "baton.backupsEnabled" .) }}
     - expression: "!('backup' in variables.changed)"
-      message: "backups run as pods, but the operator has no permission to create them; upgrade the chart with backups.enabled=true"
+      message: "backups run as pods, but the operator has no permission to create them; {{ include "baton.enable" (list . "backups") }}"
     {{- end }}
     - expression: >-
         size(variables.changed) == 0 || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()

@@ -159,7 +159,7 @@ spec:
                   name: {{ . }}
                   key: headers
             {{- end }}
-            {{- if .Values.jobs.enabled }}
+            {{- if include "baton.jobsEnabled" . }}
             - name: BATON_JOB_IMAGE
               value: {{ include "baton.image" . | quote }}
             - name: BATON_JOB_PULL_POLICY

@@ -1,5 +1,5 @@
 {{- /* The operator runs hooks as Jobs. This policy requires the author of a hook to have permission to create Jobs too. */ -}}
-{{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled) }}
+{{- if and .Values.rbac.clusterWide (or .Values.rbac.create (include "baton.jobsEnabled" .)) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -34,9 +34,9 @@ spec:
     - expression: authorizer.group('batch').resource('jobs').namespace(request.namespace).check('create').allowed()
       message: "hooks run as Jobs, so adding or changing one requires permission to create Jobs in this namespace"
       reason: Forbidden
-    {{- if not .Values.jobs.enabled }}
+    {{- if not (include "baton.jobsEnabled" .) }}
     - expression: "false"
-      message: "hooks run as Jobs, but the operator has no permission to create Jobs; upgrade the chart with jobs.enabled=true"
+      message: "hooks run as Jobs, but the operator has no permission to create Jobs; {{ include "baton.enable" (list . "jobs") }}"
     {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -40,7 +40,7 @@ spec:
       reason: Forbidden
     {{- else }}
     - expression: "!variables.changed"
-      message: "instances run as pods, but the operator has no permission to create pods; upgrade the chart with instances.enabled=true"
+      message: "instances run as pods, but the operator has no permission to create pods; {{ include "baton.enable" (list . "instances") }}"
     {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

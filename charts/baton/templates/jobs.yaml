@@ -1,6 +1,6 @@
 {{- /* The ServiceAccount and Role of failover Jobs, and the operator's permission to create Jobs. That permission is granted
 per namespace, because a Job can run as any ServiceAccount of its namespace. */ -}}
-{{- if .Values.jobs.enabled }}
+{{- if include "baton.jobsEnabled" . }}
 {{- $root := . }}
 {{- $account := .Values.jobs.serviceAccount.name }}
 {{- $name := printf "%s-job" (include "baton.fullname" .) }}
@@ -58,7 +58,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [create]
-  {{- if $root.Values.jobs.waiting }}
+  {{- if include "baton.waitingJobs" $root }}
   # The certificate with which a waiting Job and the operator authenticate each other.
   - apiGroups: [""]
     resources: [secrets]

@@ -43,7 +43,7 @@ spec:
             matchLabels:
               {{- include "baton.selectorLabels" $ | nindent 14 }}
     {{- end }}
-    {{- if and $.Values.jobs.enabled $.Values.jobs.waiting }}
+    {{- if and (include "baton.jobsEnabled" $) (include "baton.waitingJobs" $) }}
     # The waiting Jobs.
     - ports:
         - port: 33070
@@ -77,9 +77,9 @@ spec:
           {{- include "baton.namespaceSelector" $ | nindent 10 }}
     {{- end }}
   {{- end }}
-{{- if $.Values.jobs.enabled }}
+{{- if include "baton.jobsEnabled" $ }}
 {{- range (include "baton.jobNamespaces" $ | fromJson).names }}
-{{- if $.Values.jobs.waiting }}
+{{- if include "baton.waitingJobs" $ }}
 ---
 # Only the operator connects to waiting Jobs.
 apiVersion: networking.k8s.io/v1

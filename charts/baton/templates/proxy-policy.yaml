@@ -35,7 +35,7 @@ spec:
   validations:
     {{- if not (include "baton.proxyEnabled" .) }}
     - expression: "!variables.changed"
-      message: "the proxy runs as pods, but the operator has no permission to create them; upgrade the chart with proxy.enabled=true"
+      message: "the proxy runs as pods, but the operator has no permission to create them; {{ include "baton.enable" (list . "proxy") }}"
     {{- end }}
     - expression: >-
         !variables.changed || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()

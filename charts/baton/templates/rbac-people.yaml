@@ -53,7 +53,7 @@ rules:
   - apiGroups: [mysql.baton.dev]
     resources: [mysqldatabases, mysqlusers]
     verbs: [create, update, patch, delete, deletecollection]
-{{- if or .Values.jobs.enabled (include "baton.instancesEnabled" .) }}
+{{- if or (include "baton.jobsEnabled" .) (include "baton.instancesEnabled" .) }}
 ---
 # The built-in roles do not cover PodTemplates. A separate role, because a user who edits the PodTemplate of instances or of a
 # hook can run any pod. The built-in roles edit and admin can do that anyway.

@@ -82,7 +82,7 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "baton.serviceAccountName" . }}
     namespace: {{ .Release.Namespace | toYaml }}
-  {{- if .Values.jobs.enabled }}
+  {{- if include "baton.jobsEnabled" . }}
   {{- range (include "baton.jobNamespaces" . | fromJson).names }}
   - kind: ServiceAccount
     name: {{ $root.Values.jobs.serviceAccount.name }}

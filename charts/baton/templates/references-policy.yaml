@@ -8,7 +8,7 @@ has a validation of its own, and any further ones need permission to get all obj
 {{- /* An optional list in CEL. A fleet's template has no schema, so an empty key in its YAML arrives as null. */ -}}
 {{- define "baton.celList" }}({{ . }}.orValue(null) == null ? [] : {{ . }}.value()){{ end }}
 {{- $slots := 12 }}
-{{- if and .Values.rbac.clusterWide (or .Values.rbac.create .Values.jobs.enabled .Values.fleets.enabled (include "baton.instancesEnabled" .) (include "baton.backupsEnabled" .) (include "baton.proxyEnabled" .)) }}
+{{- if and .Values.rbac.clusterWide (or .Values.rbac.create (include "baton.jobsEnabled" .) (include "baton.fleetsEnabled" .) (include "baton.instancesEnabled" .) (include "baton.backupsEnabled" .) (include "baton.proxyEnabled" .)) }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

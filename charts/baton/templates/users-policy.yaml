@@ -35,7 +35,7 @@ spec:
   {{- else }}
   validations:
     - expression: "false"
-      message: "the operator does not manage MysqlUsers and MysqlDatabases; upgrade the chart with users.enabled=true"
+      message: "the operator does not manage MysqlUsers and MysqlDatabases; {{ include "baton.enable" (list . "users") }}"
   {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

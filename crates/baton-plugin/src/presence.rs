@@ -1,12 +1,12 @@
 //! Checks that an operator runs. Without one, a status keeps its last values, and would still promise a failover.
 
-use baton_client::deadline::call;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use kube::{Api, api::ListParams};
 
 use super::{
     PluginError, Session,
     logs::{Operator, operators},
+    session::api_call,
 };
 
 /// Selects the operator's pods in the chart and in the plain manifests.
@@ -45,7 +45,7 @@ async fn has_leader(client: kube::Client, now_s: i64) -> bool {
         let until_s = lease.renew_time?.0.as_second() + i64::from(lease.lease_duration_seconds?) + CLOCK_SKEW_S;
         Some(number.len() == 16 && u64::from_str_radix(number, 16).is_ok() && now_s < until_s)
     };
-    let leases = call("list the Leases", Api::<Lease>::all(client).list(&ListParams::default())).await;
+    let leases = api_call("list the Leases", Api::<Lease>::all(client).list(&ListParams::default())).await;
     leases.into_iter().flatten().any(|lease| lease.spec.and_then(is_held) == Some(true))
 }
 

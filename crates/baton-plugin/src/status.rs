@@ -174,7 +174,7 @@ fn conditions(status: &MysqlClusterStatus, pods: &PodNames, now: Timestamp) -> S
 }
 
 fn needs_attention(condition: &Condition) -> bool {
-    let reports_problem = ["Stalled", "SpecWarning"].contains(&condition.type_.as_str());
+    let reports_problem = ["Stalled", "SpecWarning", "Paused", "Reconciling"].contains(&condition.type_.as_str());
     (condition.status == "True") == reports_problem
 }
 

@@ -349,4 +349,13 @@ mod tests {
             (1, &json!("ssd"))
         );
     }
+
+    /// <https://istio.io/latest/docs/ops/deployment/application-requirements/#server-first-protocols>
+    #[test]
+    fn pods_decline_istio_unless_the_template_configures_it() {
+        let label = |given| pods(given).map(|pod| pod["metadata"]["labels"][template::LABEL_ISTIO].clone());
+        assert_eq!(label(None), ["false", "false"]);
+        let meshed = json!({ "metadata": { "annotations": { "proxy.istio.io/config": "{}" } } });
+        assert_eq!(label(Some(meshed)), [Value::Null, Value::Null]);
+    }
 }

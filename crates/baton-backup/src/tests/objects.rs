@@ -240,3 +240,13 @@ async fn deleted_history_leaves_no_object() {
     assert!(!folder.path().join("p/shop-1").exists());
     assert_eq!(inventory::load(&prefix.history("shop-2")).await.unwrap().findings, [finding]);
 }
+
+/// ext4 creates this directory for root alone: <https://man7.org/linux/man-pages/man8/mklost+found.8.html>.
+#[tokio::test]
+async fn lost_and_found_is_not_a_history() {
+    let folder = tempfile::TempDir::new().unwrap();
+    for name in ["p/lost+found", "p/shop"] {
+        std::fs::create_dir_all(folder.path().join(name)).unwrap();
+    }
+    assert_eq!(open(folder.path(), None).directories("").await.unwrap(), ["shop"]);
+}
