@@ -24,7 +24,8 @@ case $name in
   helm) packages=('kubernetes-helm=4.2.0') ;;
   kubernetes-1.30) packages=('kubernetes-server=1.30.3' 'kubernetes-client=1.30.3') program=kubectl ;;
   kubernetes-1.34) packages=('kubernetes-server=1.34.3' 'kubernetes-node=1.34.3' 'kubernetes-client=1.34.3') program=kubectl ;;
-  mysqldump) packages=('mysql-client=8.4.2') ;;
+  mysql-8.0) packages=('mysql-client=8.0.33') ;;
+  mysql-8.4 | mysqldump) packages=('mysql-client=8.4.2') ;;
   mysqld-5.7) packages=('mysql=5.7.20') ;;
   mysqld-8.0) packages=('mysql-server=8.0.33') ;;
   mysqld-8.4) packages=('mysql-server=8.4.2') ;;

@@ -84,9 +84,11 @@ acknowledge_failovers() {
   kube annotate mysqlfailovers --all --overwrite mysql.baton.dev/acknowledged-by=demo >/dev/null
 }
 
-# signal SIGNAL POD: sends SIGNAL to mysqld in POD.
+# signal SIGNAL POD: sends SIGNAL to mysqld in POD. The official image has no pidof.
 # shellcheck disable=SC2016  # expanded in the pod
-signal() { kube exec "$2" --container mysql -- sh -c 'kill "-$1" $(pidof mysqld)' signal "$1"; }
+signal() {
+  kube exec "$2" --container mysql -- sh -c 'kill "-$1" $(grep -lsx mysqld /proc/[0-9]*/comm | cut -d / -f 3)' signal "$1"
+}
 
 writers_path="/api/v1/namespaces/$demo/pods/writers:8080/proxy"
 # get PATH, post PATH TEXT: send a request to the writers and print the response.

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Builds the root file system of a MySQL 8 image, once, and prints its folder. The paths are those of the official image.
-# The server is conda-forge's. The C library, the shell and the clients come from the MySQL 9.7 root file system.
+# The server and the clients are conda-forge's. The other programs are this machine's, and only those that the official image has:
+# https://github.com/docker-library/mysql/blob/master/8.4/Dockerfile.oracle
 #
 # usage: dev/images/mysql-8-rootfs.sh 8.0|8.4
 set -euo pipefail
@@ -8,7 +9,7 @@ cd "$(dirname "$0")"
 # shellcheck source=dev/lib.sh
 . ../lib.sh
 
-# add_base ROOT: folders, users, the shell and the clients.
+# add_base ROOT: folders, users and the locale C.UTF-8.
 add_base() {
   local root=$1 name
   mkdir -p "$root"/{proc,sys,dev,etc/mysql/conf.d,run/mysqld,var/lib/mysql{,-files}} \
@@ -16,29 +17,46 @@ add_base() {
   install -d -m 1777 "$root/tmp"
   ln -s ../run "$root/var/run"
   for name in bin sbin lib lib64; do ln -s "usr/$name" "$root/$name"; done
-  cp "$debian"/etc/{passwd,group,nsswitch.conf} "$root/etc/"
-  cp "$debian"/usr/bin/{busybox,mysql,mysqladmin} "$root/usr/bin/"
-  for name in $("$root/usr/bin/busybox" --list); do
-    [ -e "$root/usr/bin/$name" ] || ln -s busybox "$root/usr/bin/$name"
-  done
-  # The server also links to the last three, which are empty in today's C library.
-  for name in $(chroot "$debian" /lib64/ld-linux-x86-64.so.2 --list /usr/bin/mysql | grep -o '/[^ ]*') \
-    /lib/x86_64-linux-gnu/{libpthread.so.0,libdl.so.2,librt.so.1}; do
-    chroot "$debian" cat "$name" | install -m 755 /dev/stdin "$root$name"
+  printf 'root:x:0:0::/root:/bin/bash\nmysql:x:999:999::/var/lib/mysql:/bin/bash\n' >"$root/etc/passwd"
+  printf 'root:x:0:\nmysql:x:999:\n' >"$root/etc/group"
+  echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
+  cp -r --parents /usr/lib/locale/C.utf8 "$root"
+}
+
+# add_tools ROOT: coreutils, the shell and the archivers.
+add_tools() {
+  local programs file
+  mapfile -t programs < <(
+    dpkg --listfiles coreutils | grep 'bin/'
+    PATH=/usr/bin:/usr/sbin type -P awk bash bzip2 find gosu grep gzip openssl sed tar xargs xz zstd
+  )
+  cp "${programs[@]}" "$1/usr/bin/"
+  ln -s bash "$1/usr/bin/sh"
+  # The server also links to the last four.
+  for file in $(ldd "${programs[@]}" 2>/dev/null | grep -Eo '/[^ ]*\.so[.0-9]*' | sort -u) \
+    /lib/x86_64-linux-gnu/{libpthread.so.0,libdl.so.2,librt.so.1,libresolv.so.2}; do
+    install -D -m 755 "$file" "$1$file"
   done
 }
 
-# add_server ROOT: this build looks for its libraries in ../lib and its plugins in ../lib/plugin.
-add_server() {
+# add_program ROOT PROGRAM FOLDER: conda-forge's builds look for their libraries in ../lib.
+add_program() {
+  local file
+  strip -o "$1/usr/$3/${2##*/}" "$2"
+  for file in $(ldd "$2" | grep -o "${2%/bin/*}/[^ ]*"); do
+    [ -e "$1/usr/lib/${file##*/}" ] || strip -o "$1/usr/lib/${file##*/}" "$file"
+  done
+}
+
+# add_mysql ROOT: the server looks for its plugins in ../lib/plugin.
+add_mysql() {
   local root=$1 file
-  strip -o "$root/usr/sbin/mysqld" "$conda/bin/mysqld"
+  add_program "$root" "$conda/bin/mysqld" sbin
+  for file in "$conda/bin/my_print_defaults" "$clients"/bin/mysql{,admin,dump,_tzinfo_to_sql}; do add_program "$root" "$file" bin; done
   for file in "$conda"/lib/plugin/{auth_socket,component_reference_cache,mysql_clone,semisync_*}.so; do
     strip -o "$root/usr/lib64/mysql/plugin/${file##*/}" "$file"
   done
   ln -s ../lib64/mysql/plugin "$root/usr/lib/plugin"
-  for file in $(ldd "$conda/bin/mysqld" | grep -o "$conda/[^ ]*"); do
-    strip -o "$root/usr/lib/${file##*/}" "$file"
-  done
   cp -r "$conda"/share/mysql/{english,charsets} "$root/usr/share/mysql/"
 }
 
@@ -46,31 +64,22 @@ add_server() {
 add_time_zones() {
   cp -a /usr/share/zoneinfo "$1/usr/share/"
   rm -rf "$1"/usr/share/zoneinfo/{posix,right,localtime}
-  cp "$tzinfo/mysql_tzinfo_to_sql" "$1/usr/bin/"
-}
-
-# fetch_tzinfo FOLDER: neither conda-forge's server nor the 9.7 root file system has mysql_tzinfo_to_sql.
-fetch_tzinfo() {
-  ../sid.sh "$1/apt"
-  (cd "$1" && APT_CONFIG="$1/apt/apt.conf" apt_download mysql-server-core)
-  dpkg-deb --fsys-tarfile "$1"/*.deb | tar -x -C "$1" --strip-components=3 ./usr/bin/mysql_tzinfo_to_sql
-  rm -rf "$1/apt" "$1"/*.deb
 }
 
 build() {
+  ../tools.sh bzip2 gosu xz-utils zstd
   add_base "$1"
-  add_server "$1"
+  add_tools "$1"
+  add_mysql "$1"
   add_time_zones "$1"
   # $ORIGIN needs /proc, which a container has and this chroot does not.
-  LD_LIBRARY_PATH=/usr/lib chroot "$1" /usr/sbin/mysqld --version
-  chroot "$1" /usr/bin/mysql --version
-  chroot "$1" /usr/bin/mysql_tzinfo_to_sql /usr/share/zoneinfo/UTC UTC
+  chroot "$1" /bin/sh -ec 'export PATH=/bin:/sbin LD_LIBRARY_PATH=/usr/lib
+    mysqld --version; mysql --version; mysqldump --version; mysql_tzinfo_to_sql /usr/share/zoneinfo/UTC UTC'
 }
 
 series=${1:-}
 [[ $series == 8.[04] ]] || die "usage: dev/images/mysql-8-rootfs.sh 8.0|8.4"
-debian="$(./mysql-rootfs.sh)"
 conda="$(../conda/fetch.sh "mysqld-$series")/env"
-tzinfo="$(artifact mysql-tzinfo "$(basename "$debian")" "fetching mysql_tzinfo_to_sql" fetch_tzinfo)"
-key="$(basename "$(dirname "$conda")")-$(cat mysql-8-rootfs.sh <(basename "$debian") | sha256sum | cut -c1-16)"
+clients="$(../conda/fetch.sh "mysql-$series")/env"
+key="$(basename "$(dirname "$conda")")-$(hash_of mysql-8-rootfs.sh)"
 artifact mysql-8-rootfs "$key" "making the MySQL $series root file system" build

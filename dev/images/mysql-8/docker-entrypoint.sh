@@ -8,8 +8,7 @@ case ${1:-} in -*) set -- mysqld "$@" ;; esac
 [ "${1:-}" = mysqld ] || exec "$@"
 if [ "$(id -u)" = 0 ]; then
   chown -R mysql:mysql /var/lib/mysql /var/run/mysqld
-  # shellcheck disable=SC2016  # expanded by the inner shell
-  exec su -p -s /bin/sh -c 'exec "$0" "$@"' -- mysql "$0" "$@"
+  exec gosu mysql "$0" "$@"
 fi
 if [ ! -d /var/lib/mysql/mysql ]; then
   : "${MYSQL_ALLOW_EMPTY_PASSWORD:?must be set to initialize the data directory}"
