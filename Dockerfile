@@ -1,19 +1,28 @@
 # Builds Baton from source into an image without a shell: docker build --tag baton .
-# Works for linux/amd64 and linux/arm64. A platform other than the host's is compiled under emulation.
+# It cross-compiles for linux/amd64 and linux/arm64 from either, and runs nothing under emulation.
 # The file system matches dev/images/baton, which packages a program that is already built.
-FROM rust:1.95-slim-bookworm AS build
+FROM --platform=$BUILDPLATFORM rust:1.95-slim-bookworm AS build
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates musl-tools \
-    && rm -rf /var/lib/apt/lists/* \
-    && rustup target add "$(uname -m)-unknown-linux-musl"
+    && apt-get install -y --no-install-recommends ca-certificates python3-pip \
+    && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-RUN programs="$(bash dev/build-static.sh --bin baton)" \
-    && install -D -m 755 "$programs/baton" /rootfs/usr/bin/baton \
+ARG TARGETARCH
+# The plugin and the demo set these, in dev/docker.sh.
+ARG PLATFORM
+ARG PROGRAMS=baton
+ARG CARGO_OPTIONS
+RUN --mount=type=cache,target=/src/target,sharing=locked \
+    built="$(bash dev/cross.sh "${PLATFORM:-linux-$TARGETARCH}" $CARGO_OPTIONS $(printf ' --bin %s' ${PROGRAMS%.exe}))" \
+    && cd "$built" && install -D -m 755 -t /rootfs/usr/bin $PROGRAMS \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /rootfs/etc/ssl/certs/ca-certificates.crt \
     && echo 'baton:x:65532:65532::/:/bin/false' >/rootfs/etc/passwd \
     && echo 'baton:x:65532:' >/rootfs/etc/group \
     && install -d -m 1777 /rootfs/tmp
+
+# Only the programs: docker build --target programs --output FOLDER .
+FROM scratch AS programs
+COPY --from=build /rootfs/usr/bin/ /
 
 FROM scratch
 COPY --from=build /rootfs/ /

@@ -3,17 +3,20 @@
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-web demo-down build test-fast test test-changed test-all simulate model mutations fuzz test-faults test-overload soak lint doc fmt bench bench-failover bench-switchover bench-instances bench-backups bench-import bench-standby bench-nodes bench-http clean-cluster
 
+# $(call either,WITH DOCKER,WITHOUT): CONTEXT and CLUSTER=local choose the second.
+either = $(if $(CONTEXT)$(filter local,$(CLUSTER)),$2,$(if $(CLUSTER)$(shell docker info >/dev/null 2>&1 && echo yes),$1,$2))
+
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-demo: ## Create a cluster on a real Kubernetes, then kill, freeze, scale, update and restore it under writers (root)
-	dev/demo.sh
+demo: ## Create a cluster on a real Kubernetes, then kill, freeze, scale, update and restore it under writers
+	$(call either,dev/docker.sh demo,dev/needs.sh demo && dev/demo.sh)
 
 demo-web: ## Serve the web page of the running demo at http://localhost:3000, or on PORT
-	dev/demo/web.sh $(PORT)
+	$(call either,dev/docker.sh demo-web,dev/demo/web.sh) $(PORT)
 
 demo-down: ## Remove everything that the demo made
-	dev/demo-down.sh
+	$(call either,dev/docker.sh demo-down,dev/demo-down.sh)
 
 build: ## Build the operator
 	cargo build
@@ -22,8 +25,8 @@ test-fast: crate_tests = $(patsubst %/main,%,$(basename $(wildcard crates/*/test
 test-fast: ## Run the tests that need no server and no root
 	cargo test --workspace --features testing --lib $(addprefix --test ,offline $(sort $(notdir $(crate_tests))))
 
-test: ## Run the gate: linters, pure tests, and chosen tests on real servers and Kubernetes (root, Debian 12)
-	dev/test.sh
+test: ## Run the gate: linters, pure tests, and chosen tests on real servers and Kubernetes
+	$(call either,dev/docker.sh test,dev/needs.sh test && dev/test.sh)
 
 test-changed: ## Run the stages of test-all that the diff from BASE touches, main by default (root)
 	dev/test.sh --changed $(or $(BASE),main) $(if $(AGAIN),--again)

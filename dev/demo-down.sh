@@ -1,6 +1,6 @@
 #!/bin/bash
 # Removes everything that the demo made: `make demo-down`. A cluster of yours (CONTEXT) stays,
-# without the demo; the local one and kind's go as a whole.
+# without the demo; the local one goes as a whole.
 set -euo pipefail
 cd "$(dirname "$0")"
 # shellcheck source=dev/lib.sh

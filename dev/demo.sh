@@ -10,23 +10,7 @@ set -euo pipefail
 # shellcheck source=dev/lib.sh
 . "$(dirname "$0")/lib.sh"
 
-dev="$BATON_ROOT/dev"
-run() { "$dev/kubernetes/run.sh" "$dev/demo/$1.sh" "${@:2}"; }
-
 start=$(now_ms)
-"$dev/demo/prepare.sh"
-run install
-run cluster
-run writers
-run fail-primary kill
-run fail-primary freeze
-run scale 4
-run scale 3
-run update
-# The repository is a volume that the pods of only one node can share.
-nodes="$("$dev/kubectl" get nodes --output name | wc -l)"
-[ "$nodes" != 1 ] || run backup
-run report
-if [ "$nodes" = 1 ]; then run restore; else say "- skipping the backup and the restore, which need a cluster with one node"; fi
-run hints
+"$BATON_ROOT/dev/demo/prepare.sh"
+"$BATON_ROOT/dev/demo/steps.sh"
 say "- demo done in $(seconds_since "$start") s"

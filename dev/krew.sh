@@ -13,18 +13,19 @@ cd "$(dirname "$0")/.."
 url=${1%/} folder=$2
 shift 2
 if [ "$#" = 0 ]; then
-  programs="$(dev/build-static.sh --bin baton)"
-  set -- "linux-$(uname -m | sed -e s/x86_64/amd64/ -e s/aarch64/arm64/)=$programs/baton"
+  programs="$(dev/build-static.sh --package baton-plugin)"
+  set -- "linux-$(uname -m | sed -e s/x86_64/amd64/ -e s/aarch64/arm64/)=$programs/kubectl-baton"
 fi
 version="$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)"
 
 # platform OS-ARCH PROGRAM: writes a reproducible archive and prints its entry in the manifest.
 platform() {
-  local name="kubectl-baton-$1.tar.gz" work
+  local name="kubectl-baton-$1.tar.gz" program=kubectl-baton work
+  [[ $1 != windows-* ]] || program+=.exe
   work="$(mktemp -d)"
-  install -m 755 "$2" "$work/kubectl-baton"
+  install -m 755 "$2" "$work/$program"
   install -m 644 LICENSE "$work/LICENSE"
-  tar --create --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --directory "$work" LICENSE kubectl-baton |
+  tar --create --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --directory "$work" LICENSE "$program" |
     gzip --no-name >"$folder/$name"
   rm -r "$work"
   cat <<PLATFORM
@@ -34,7 +35,7 @@ platform() {
           arch: ${1#*-}
       uri: $url/$name
       sha256: $(sha256sum "$folder/$name" | cut -d ' ' -f 1)
-      bin: kubectl-baton
+      bin: $program
 PLATFORM
 }
 
@@ -51,6 +52,7 @@ spec:
     runs switchovers, forces failovers, pauses automation and collects logs.
   caveats: |
     The operator and its custom resources must be installed in the cluster.
+    For completion, link kubectl-baton as kubectl_complete-baton in a directory of PATH.
   platforms:
 MANIFEST
 for pair in "$@"; do

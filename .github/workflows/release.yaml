@@ -45,8 +45,25 @@ jobs:
             ${{ runner.temp }}/baton-linux-${{ matrix.arch }}
           if-no-files-found: error
 
+  plugin:
+    strategy:
+      matrix:
+        platform: [linux-amd64, linux-arm64, darwin-amd64, darwin-arm64, windows-amd64]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: dev/docker.sh plugin ${{ matrix.platform }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: build-plugin-${{ matrix.platform }}
+          path: dist
+          if-no-files-found: error
+
   registry:
-    needs: [test, build]
+    needs: [test, build, plugin]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -104,8 +121,10 @@ jobs:
           files="$RUNNER_TEMP/files"
           mkdir "$files"
           cp "$RUNNER_TEMP"/build/baton-linux-* "$files/"
+          plugins=()
+          for program in "$RUNNER_TEMP"/build/*/kubectl-baton*; do plugins+=("$(basename "${program%/*}")=$program"); done
           dev/krew.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME" "$files" \
-            "linux-amd64=$files/baton-linux-amd64" "linux-arm64=$files/baton-linux-arm64" >"$RUNNER_TEMP/baton.yaml"
+            "${plugins[@]}" >"$RUNNER_TEMP/baton.yaml"
           cd "$files"
           mv ../baton.yaml .
           sha256sum baton* kubectl-baton-* >SHA256SUMS

@@ -22,10 +22,6 @@ jobs:
     concurrency:
       group: ${{ github.workflow }}-${{ github.ref }}
       cancel-in-progress: ${{ github.event_name == 'pull_request' }}
-    # The tests need Debian 12 and root. They create network namespaces and cgroups, and run a kubelet.
-    container:
-      image: rust:1.95-bookworm
-      options: --privileged --init --cgroupns=host
     env:
       TARGET: ${{ inputs.target || 'test' }}
     steps:
@@ -34,31 +30,14 @@ jobs:
           # The compatibility tests read earlier commits.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version: "1.26"
-          cache: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: "20"
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-version: 2.9.0-0
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
-          generate-run-shell: false
-      - name: Install Python and the Rust linters
+      # The gate needs 35 GB, and a runner promises 14: https://docs.github.com/en/actions/reference/runners/github-hosted-runners
+      - name: Free disk space
         run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          apt-get update
-          apt-get install -y --no-install-recommends python3 python3-pip
-          rustup component add clippy rustfmt
-      - uses: actions/cache@v4
-        with:
-          path: |
-            ~/.cache/baton
-            /usr/local/cargo/registry
-          key: ${{ env.TARGET }}-${{ hashFiles('Cargo.lock', 'dev/**') }}
-      - name: Run the tests
-        # The cache has stored results, but a scheduled run is meant to find rare failures.
-        run: make "$TARGET" AGAIN=1
+          sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/share/swift /usr/local/.ghcup /opt/hostedtoolcache
+          test "$(df --output=avail --block-size=1G /var/lib/docker | tail -n 1)" -ge 35
+      # The profile of the runner's own MySQL attaches by path, also in a privileged container:
+      # https://kind.sigs.k8s.io/docs/user/known-issues/#apparmor
+      - name: Unload the AppArmor profile of mysqld
+        run: sudo apparmor_parser --remove /etc/apparmor.d/usr.sbin.mysqld || ! sudo grep mysqld /sys/kernel/security/apparmor/profiles
+      - name: Run the tests in the development container
+        run: dev/docker.sh make "$TARGET"

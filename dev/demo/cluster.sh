@@ -22,7 +22,7 @@ done
 
 # Keep the image of an earlier run, because a change would start a rolling update.
 image="$(jq -r '.spec.instances.image // empty' <<<"$earlier")"
-yaml="$(sed "s|localhost/mysql:8.4|${image:-${IMAGES:-localhost}/mysql:$series}|" "$here/shop.yaml")"
+yaml="$(sed "s|localhost/mysql:8.4|${image:-${BATON_DEMO_IMAGE:-${IMAGES:-localhost}/mysql:$series}}|" "$here/shop.yaml")"
 say "- applying this manifest ..."
 sed '/^#/d; s/^/    /' <<<"$yaml" >&2
 kube apply --server-side --force-conflicts --filename - <<<"$yaml" >/dev/null

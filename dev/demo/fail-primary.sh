@@ -1,7 +1,7 @@
 #!/bin/bash
 # Kills or freezes the primary's mysqld. Waits for the failover, and until the old primary is a replica or is replaced.
 #
-# usage: dev/demo/fail-primary.sh kill|freeze
+# usage: dev/demo/fail-primary.sh kill|freeze [END OF THE STEP'S NAME]
 set -euo pipefail
 # shellcheck source=dev/demo/lib.sh
 . "$(dirname "$0")/lib.sh"
@@ -16,7 +16,7 @@ before="$(shop)"
 pod="$(query primary_pod <<<"$before")"
 previous="$(jq .status.lastFailover.record <<<"$before")"
 
-begin_step "$1 the primary, $pod"
+begin_step "$1 the primary, $pod${2:-}"
 signal "$name" "$pod"
 follow "the failover" '.status.lastFailover | .record != '"$previous"' and (.phase | IN("Succeeded", "Failed", "Refused"))'
 read -r record phase < <(shop | jq -r '.status.lastFailover | "\(.record) \(.phase)"')

@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/lib.sh"
 
 # The image keeps its name when its content changes; this annotation forces new pods.
-content="$(basename "$(dirname "$(with_programs "$BATON_ROOT/dev/images/build.sh" baton)")")"
+content="$(sha256sum <"${BATON_BINARY:-$results/bin/baton}" | cut -c1-16)"
 
 # owner: which release the custom resource definitions belong to, if any.
 owner() {
@@ -21,7 +21,7 @@ install() {
   esac
   helm upgrade --install "$release" "$BATON_ROOT/charts/baton" --namespace "$demo" --create-namespace \
     --set "namespaces={$demo}" --set image.repository="${IMAGES:-localhost}/baton" --set image.tag=dev \
-    --set instances.enabled=true --set backups.enabled=true --set users.enabled=true --set proxy.enabled=true \
+    --set preset=instances --set jobs.enabled=true --set jobs.waiting=1 \
     --set-string "podAnnotations.mysql\\.baton\\.dev/image=$content" \
     "${options[@]}"
 }

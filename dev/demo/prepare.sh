@@ -13,11 +13,7 @@ case $series in
   *) die "there is no image of MySQL $series; set BATON_DEMO_MYSQL to 8.0, 8.4 or 9.7" ;;
 esac
 for program in "${BATON_BINARY:-}" "${BATON_WRITERS_BINARY:-}"; do
-  if [ -z "$program" ]; then
-    command -v cargo >/dev/null || die "cargo is missing; install Rust from https://rustup.rs"
-  else
-    [ -x "$program" ] || die "$program is not an executable file; check BATON_BINARY and BATON_WRITERS_BINARY"
-  fi
+  [ -z "$program" ] || [ -x "$program" ] || die "$program is not an executable file; check BATON_BINARY and BATON_WRITERS_BINARY"
 done
 [ -z "${CONTEXT:-}" ] || [ -n "${IMAGES:-}" ] ||
   die "CONTEXT needs a registry that the cluster can pull from; set IMAGES=registry.example/path"

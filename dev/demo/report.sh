@@ -17,7 +17,7 @@ cat <<TEXT
 $(rows | column -t -s $'\t')
 
 A step lasts until the cluster is healthy again. A pause is the time between two confirmed writes. A failed insert was
-rejected, lost its connection or took more than 0.5 s. The final primary, $primary, lacks $lost of $confirmed confirmed rows.
+rejected, lost its connection or took more than 5 s. The final primary, $primary, lacks $lost of $confirmed confirmed rows.
 
 $(kube get mysqlclusters)
 TEXT

@@ -15,7 +15,7 @@ update_to() {
 }
 
 case $image in
-  *:8.4) update_to "$image-again" ;;
+  */mysql:8.4) update_to "$image-again" ;;
   *:8.4-again) update_to "${image%-again}" ;;
   *)
     begin_step "rolling restart"

@@ -16,8 +16,9 @@ spec:
   containers:
   - name: writers
     image: localhost/baton-writers:dev
+    command: [/usr/bin/baton-writers]
     # The rate is low enough that a rebuilt replica catches up on a busy machine.
-    args: [serve, "--addresses=$(HOST):$(PORT)", "--database=$(DATABASE)", --writers=8, --rate=10]
+    args: [serve, "--addresses=$(HOST):$(PORT)", "--database=$(DATABASE)", --writers=8, --rate=10, --timeout-ms=5000]
     env:
     - name: HOST
       valueFrom: {secretKeyRef: {name: orders-db, key: host}}
@@ -40,3 +41,9 @@ spec:
       allowPrivilegeEscalation: false
       readOnlyRootFilesystem: true
       capabilities: {drop: [ALL]}
+---
+# The demo's hooks call the writers.
+apiVersion: v1
+kind: Service
+metadata: {name: writers}
+spec: {selector: {app: writers}, ports: [{port: 8080}]}

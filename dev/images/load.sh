@@ -51,8 +51,6 @@ for name in "$@"; do
   archive="$("$images/build.sh" "$name")"
   case $target in
     local) load_local "$name" "$archive" ;;
-    kind) step "loading image $name" "$BATON_CACHE/logs/kind.log" \
-      kind load image-archive "$archive" --name "$BATON_NAME" ;;
     context) push "$archive" ;;
   esac
 done

@@ -4,6 +4,10 @@
 #
 # usage: [CONTEXT=NAME] dev/kubernetes/run.sh COMMAND...
 set -euo pipefail
+# This precedes lib.sh, which macOS's bash cannot run.
+if [ -z "${CONTEXT:-}${BATON_INSTANCE:-}" ] && [ "${CLUSTER:-}" != local ] && [ -d "$(dirname "$0")/../../.run-kind" ]; then
+  exec "$(dirname "$0")/../docker.sh" run "$@"
+fi
 # shellcheck source=dev/lib.sh
 . "$(dirname "$0")/../lib.sh"
 
@@ -16,9 +20,5 @@ done
 mkdir -p "$BATON_RUN"
 config="$BATON_RUN/kubeconfig-$target"
 umask 077
-if [ "$target" = kind ]; then
-  kind get kubeconfig --name "$BATON_NAME" >"$config"
-else
-  kubectl config view --context="$CONTEXT" --minify --flatten --raw >"$config"
-fi
+kubectl config view --context="$CONTEXT" --minify --flatten --raw >"$config"
 KUBECONFIG="$config" exec "$@"

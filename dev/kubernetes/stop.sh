@@ -7,6 +7,5 @@ set -euo pipefail
 kube="$BATON_ROOT/dev/kubernetes"
 case "$("$kube/which.sh")" in
   local) exec "$kube/down.sh" ;;
-  kind) kind delete cluster --name "$BATON_NAME" --kubeconfig "$BATON_RUN/kubeconfig-kind" ;;
   context) say "- leaving the cluster of context $CONTEXT as it is" ;;
 esac

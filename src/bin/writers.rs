@@ -91,6 +91,9 @@ struct Target {
     /// Database to write to.
     #[arg(long, default_value = "app")]
     database: String,
+    /// Time after which an insert counts as failed, in milliseconds.
+    #[arg(long, default_value_t = 500)]
+    timeout_ms: u64,
 }
 
 impl Target {
@@ -98,8 +101,9 @@ impl Target {
         if !self.database.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
             bail!("--database may contain only letters, digits and underscores");
         }
-        let Self { addresses, writers, rate, user, password, database } = self;
-        Ok(Config { writers, rate, user, password, database, ..Config::new(addresses) })
+        let Self { addresses, writers, rate, user, password, database, timeout_ms } = self;
+        let read_timeout = Duration::from_millis(timeout_ms);
+        Ok(Config { writers, rate, user, password, database, read_timeout, ..Config::new(addresses) })
     }
 }
 

@@ -10,7 +10,7 @@ fn krew_installs_the_plugin() {
     let folder = Folder::new().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     fs::write(path("program"), "#!/bin/sh\necho \"$(basename \"$0\") $*\"\n").unwrap();
-    let platforms = ["linux-amd64", "linux-arm64", "darwin-arm64"].map(|name| format!("{name}={}", path("program")));
+    let platforms = ["linux-amd64", "linux-arm64", "windows-amd64"].map(|name| format!("{name}={}", path("program")));
     let [first, second, third] = platforms.each_ref().map(String::as_str);
     let pack = concat!(env!("CARGO_MANIFEST_DIR"), "/dev/krew.sh");
     let manifest = run(pack, &["https://example.org/v1/", &path(""), first, second, third]).unwrap();
@@ -20,6 +20,7 @@ fn krew_installs_the_plugin() {
     let short = manifest["spec"]["shortDescription"].as_str().unwrap();
     assert!(short.len() <= 50 && !short.ends_with('.'), "{short}");
     assert_eq!(manifest["spec"]["version"], format!("v{}", env!("CARGO_PKG_VERSION")));
+    assert_eq!(manifest["spec"]["platforms"][2]["bin"], "kubectl-baton.exe");
 
     let programs = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/packages/build.sh"), &[]).unwrap();
     let platform = if cfg!(target_arch = "aarch64") { "linux-arm64" } else { "linux-amd64" };
