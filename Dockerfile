@@ -12,8 +12,10 @@ ARG TARGETARCH
 ARG PLATFORM
 ARG PROGRAMS=baton
 ARG CARGO_OPTIONS
+# All checkouts share the cache, and Cargo compares only the times of files.
 RUN --mount=type=cache,target=/src/target,sharing=locked \
-    built="$(bash dev/cross.sh "${PLATFORM:-linux-$TARGETARCH}" $CARGO_OPTIONS $(printf ' --bin %s' ${PROGRAMS%.exe}))" \
+    find src crates -name '*.rs' -exec touch {} + \
+    && built="$(bash dev/cross.sh "${PLATFORM:-linux-$TARGETARCH}" $CARGO_OPTIONS $(printf ' --bin %s' ${PROGRAMS%.exe}))" \
     && cd "$built" && install -D -m 755 -t /rootfs/usr/bin $PROGRAMS \
     && install -D -m 644 /etc/ssl/certs/ca-certificates.crt /rootfs/etc/ssl/certs/ca-certificates.crt \
     && echo 'baton:x:65532:65532::/:/bin/false' >/rootfs/etc/passwd \

@@ -16,7 +16,9 @@ terminal=
 # in_demo [OPTION...] IMAGE COMMAND...
 in_demo() {
   [ -s "$state/kubeconfig" ] || { echo "error: the demo is not running; start it with: make demo" >&2; exit 1; }
-  docker run --rm --init --interactive $terminal --network kind --user "$(id -u):$(id -g)" --volume "$PWD:/src" --workdir /src \
+  user=$(id -u):$(id -g)
+  ! docker info --format '{{.SecurityOptions}}' | grep -q rootless || user=0:0
+  docker run --rm --init --interactive $terminal --network kind --user "$user" --volume "$PWD:/src" --workdir /src \
     --env "KUBECONFIG=/src/$state/kubeconfig" --env "CONTEXT=kind-$name" --env BATON_INSTANCE=kind "$@"
 }
 
@@ -31,15 +33,15 @@ demo() {
   kind get clusters | grep -qx "$name" || kind create cluster --name "$name" --kubeconfig "$state/host-kubeconfig" --wait 5m
   (umask 077 && kind get kubeconfig --name "$name" --internal >"$state/kubeconfig")
   kind load docker-image --name "$name" localhost/baton:dev localhost/baton-writers:dev
-  in_demo --env "BATON_DEMO_IMAGE=${BATON_DEMO_IMAGE:-mysql:${BATON_DEMO_MYSQL:-8.4.10}}" baton-demo-tools dev/demo/steps.sh
+  # The pull of MySQL shows no progress.
+  in_demo --env "BATON_STALL_SECONDS=${BATON_STALL_SECONDS:-900}" --env "BATON_DEMO_IMAGE=${BATON_DEMO_IMAGE:-mysql:${BATON_DEMO_MYSQL:-8.4.10}}" baton-demo-tools dev/demo/steps.sh
 }
 
-# The tests run a kubelet, whose files cannot be on a folder that is shared with the host. They therefore get a copy of the checkout.
 in_development() {
   docker build --load --target test --tag baton-development dev/docker
-  docker run --rm --init --interactive $terminal --privileged --cgroupns=host --shm-size 6g --env CLUSTER=local \
+  docker run --rm --init --interactive $terminal --privileged --cgroupns=host --tmpfs /dev/shm:exec,size=6g --env CLUSTER=local \
     --volume "$PWD:/checkout:ro" --volume "$name-work:/src" --volume baton-cache:/root/.cache --workdir /src baton-development \
-    sh -c 'rsync -rlpc --delete --exclude /target --exclude "/.run*" /checkout/ ./ && exec make "$@"' make "$@"
+    /checkout/dev/docker/make.sh "$@"
 }
 
 plugin() {

@@ -12,7 +12,7 @@ engine() {
   if ! memory=$(docker info --format '{{.MemTotal}}' 2>/dev/null); then
     lacks "a running Docker engine that you may use, from https://docs.docker.com/get-docker/"
   elif [ "$memory" -lt 7000000000 ]; then
-    lacks "8 GB of memory for Docker"
+    echo "warning: Docker has less than 8 GB of memory, so the compiler or the servers may be killed" >&2
   fi
   docker buildx version >/dev/null 2>&1 || lacks "Docker's buildx plugin, in the package docker-buildx or docker-buildx-plugin"
 }

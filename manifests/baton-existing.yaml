@@ -7896,7 +7896,7 @@ spec:
         ['backup', 'restore'].filter(field, variables.new[?field].orValue(null) != null && variables.new[?field] != variables.old[?field])
   validations:
     - expression: "!('backup' in variables.changed)"
-      message: "backups run as pods, but the operator has no permission to create them; upgrade the chart with backups.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set backups.enabled=true (without Helm, apply manifests/baton-instances.yaml)"
+      message: "backups run as pods, but the operator has no permission to create them; upgrade the chart with backups.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set backups.enabled=true"
     - expression: >-
         size(variables.changed) == 0 || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
       message: "backups and restores run as pods, so setting or changing them requires permission to create pods in this namespace"
@@ -7972,7 +7972,7 @@ spec:
         !(key in ['count', 'stopped']) && variables.new.instances[?key] != variables.old.instances[?key])))
   validations:
     - expression: "!variables.changed"
-      message: "instances run as pods, but the operator has no permission to create pods; upgrade the chart with instances.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set instances.enabled=true (without Helm, apply manifests/baton-instances.yaml)"
+      message: "instances run as pods, but the operator has no permission to create pods; upgrade the chart with instances.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set instances.enabled=true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -8009,7 +8009,7 @@ spec:
         variables.new.?routing.?proxy.orValue(null) != null && variables.new.?routing.?proxy != variables.old.?routing.?proxy
   validations:
     - expression: "!variables.changed"
-      message: "the proxy runs as pods, but the operator has no permission to create them; upgrade the chart with proxy.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set proxy.enabled=true (without Helm, apply manifests/baton-instances.yaml)"
+      message: "the proxy runs as pods, but the operator has no permission to create them; upgrade the chart with proxy.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set proxy.enabled=true"
     - expression: >-
         !variables.changed || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
       message: "the proxy runs as pods, so setting or changing it requires permission to create pods in this namespace"
@@ -8313,7 +8313,7 @@ spec:
       expression: oldObject == null || object.spec != oldObject.spec
   validations:
     - expression: "false"
-      message: "the operator does not manage MysqlUsers and MysqlDatabases; upgrade the chart with users.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set users.enabled=true (without Helm, apply manifests/baton-instances.yaml)"
+      message: "the operator does not manage MysqlUsers and MysqlDatabases; upgrade the chart with users.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set users.enabled=true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

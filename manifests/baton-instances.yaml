@@ -7617,7 +7617,7 @@ spec:
         resources: [mysqlfleets]
   validations:
     - expression: "false"
-      message: "the operator ignores MysqlFleets; upgrade the chart with fleets.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set fleets.enabled=true (without Helm, apply manifests/baton-existing.yaml)"
+      message: "the operator ignores MysqlFleets; upgrade the chart with fleets.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set fleets.enabled=true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -7651,7 +7651,7 @@ spec:
       message: "hooks run as Jobs, so adding or changing one requires permission to create Jobs in this namespace"
       reason: Forbidden
     - expression: "false"
-      message: "hooks run as Jobs, but the operator has no permission to create Jobs; upgrade the chart with jobs.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set jobs.enabled=true (without Helm, apply manifests/baton-existing.yaml)"
+      message: "hooks run as Jobs, but the operator has no permission to create Jobs; upgrade the chart with jobs.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set jobs.enabled=true"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

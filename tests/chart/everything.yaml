@@ -1234,7 +1234,7 @@ spec:
         variables.new.?routing.?proxy.orValue(null) != null && variables.new.?routing.?proxy != variables.old.?routing.?proxy
   validations:
     - expression: "!variables.changed"
-      message: "the proxy runs as pods, but the operator has no permission to create them; upgrade the chart with proxy.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set proxy.enabled=true (without Helm, apply manifests/baton-instances.yaml)"
+      message: "the proxy runs as pods, but the operator has no permission to create them; upgrade the chart with proxy.enabled=true: helm upgrade baton charts/baton --namespace baton --reset-then-reuse-values --set proxy.enabled=true"
     - expression: >-
         !variables.changed || authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
       message: "the proxy runs as pods, so setting or changing it requires permission to create pods in this namespace"

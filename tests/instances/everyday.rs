@@ -21,6 +21,7 @@ fn manifests_of_an_application_work_and_can_be_installed_again() {
     cluster.create_account();
     cluster.start_writers();
     definers(&cluster);
+    typed_text(&cluster);
     switchovers_move_the_role_label(&cluster);
     service_options(&cluster);
     cluster.create_user("store", &json!([{ "database": "store", "privileges": ["ALL"] }]));
@@ -55,6 +56,19 @@ fn first_data(cluster: &Cluster) {
     rows("CALL store.fill();\n");
     cluster.settle();
     cluster.assert_everywhere("SELECT COUNT(*) FROM store.ids", "1");
+}
+
+/// The official image sets no locale: <https://github.com/docker-library/mysql/blob/master/8.4/Dockerfile.oracle>.
+fn typed_text(cluster: &Cluster) {
+    cluster.case("text arrives as it is typed in a terminal, and the endpoint names its pod");
+    let sql = format!("{} kubectl --namespace {} sql shop", env!("CARGO_BIN_EXE_baton"), cluster.namespace);
+    // Input before the first prompt can be lost, so it is repeated until the client exits.
+    let typist =
+        r#"while sleep 1 && printf "SELECT HEX('ü测');\nexit\n"; do :; done | timeout 120 script -qc "$0" /dev/null"#;
+    let output = std::process::Command::new("sh").args(["-c", typist, &sql]).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("C3BCE6B58B"), "{output:?}");
+    let slice = cluster.get("endpointslices", "shop-baton").unwrap();
+    assert_eq!(slice["endpoints"][0]["targetRef"]["name"], "shop-1");
 }
 
 fn definers(cluster: &Cluster) {

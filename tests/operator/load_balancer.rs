@@ -42,6 +42,11 @@ async fn services_are_created_with_their_options_and_a_later_load_balancer_warns
         assert_eq!(service["spec"]["type"], "LoadBalancer");
         assert_eq!(service["metadata"]["annotations"][format!("{AWS}-internal")], "true");
     }
+    let port_owners = async || {
+        let managers = services.get("shop").await.unwrap().metadata.managed_fields.unwrap();
+        managers.iter().filter(|it| json!(it.fields_v1)["f:spec"]["f:ports"].is_object()).count()
+    };
+    fixture.until("one owner of the ports, so that they can change", async || port_owners().await == 1).await;
     apply(&json!({})).await;
     let primary = async || json!(services.get("shop").await.unwrap());
     fixture.until("the removal of the options", async || primary().await["spec"]["type"] == "ClusterIP").await;

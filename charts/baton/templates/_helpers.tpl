@@ -52,7 +52,9 @@
 {{- /* Tells how to turn a feature on. Takes a list of the root context and the feature's key in the values. */ -}}
 {{- define "baton.enable" -}}
 {{- $release := (first .).Release -}}
-upgrade the chart with {{ last . }}.enabled=true: helm upgrade {{ $release.Name }} charts/baton --namespace {{ $release.Namespace }} --reset-then-reuse-values --set {{ last . }}.enabled=true (without Helm, apply manifests/baton-{{ has (last .) (list "jobs" "fleets") | ternary "existing" "instances" }}.yaml)
+upgrade the chart with {{ last . }}.enabled=true: helm upgrade {{ $release.Name }} charts/baton --namespace {{ $release.Namespace }} --reset-then-reuse-values --set {{ last . }}.enabled=true
+{{- /* The other manifest would turn off what is on now. */ -}}
+{{- if not (or (include "baton.instancesEnabled" (first .)) (include "baton.jobsEnabled" (first .))) }} (in place of manifests/baton.yaml, apply baton-{{ has (last .) (list "jobs" "fleets") | ternary "existing" "instances" }}.yaml){{ end }}
 {{- end -}}
 
 {{- /* Rejects conflicting values when the chart is rendered, before anything is applied. */ -}}

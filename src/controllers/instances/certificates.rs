@@ -182,31 +182,36 @@ fn verify(content: &Content, host: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Adds the intermediates of `tls.crt` to `ca.crt`, and checks that each chain ends in a root. MySQL 8.4 verifies its own
-/// certificate and each CA against `ca.crt` alone, and OpenSSL trusts no intermediate without its root.
+/// Adds the intermediates of `tls.crt` to `ca.crt`, and checks that the chain ends in a root. MySQL 8.4 verifies its own
+/// certificate against `ca.crt` alone, and OpenSSL trusts no intermediate without its root.
 fn with_whole_chain(mut content: Content) -> Result<Content, Error> {
-    let (mut authorities, chain) = (parse_all(content.get(CA))?, parse_all(content.get(CERTIFICATE))?);
-    let mut bundle = content.get(CA).to_owned();
-    let subject = |it: &Certificate| it.tbs_certificate().subject().clone();
-    for sent in chain.into_iter().skip(1) {
-        // Only `ca.crt` can make a root trusted, and a cross-signed copy of a root would need another one.
-        if subject(&sent) != *sent.tbs_certificate().issuer()
-            && !authorities.iter().any(|it| subject(it) == subject(&sent))
-        {
-            bundle = format!("{}\n{}", bundle.trim_end(), sent.to_pem(LineEnding::LF)?);
-            authorities.push(sent);
+    let (mut authorities, chain) = (parse_all(content.get(CA)), parse_all(content.get(CERTIFICATE)));
+    let Some((leaf, intermediates)) = chain.split_first() else { return Ok(content) };
+    let subject = |it: &Certificate| it.tbs_certificate().subject().to_string();
+    let issuer = |it: &Certificate| it.tbs_certificate().issuer().to_string();
+    let roots = Vec::from_iter(authorities.iter().filter(|it| subject(it) == issuer(it)).map(subject));
+    // Only `ca.crt` can make a root trusted, and a cross-signed copy of a root would need another one.
+    for sent in intermediates.iter().filter(|it| subject(it) != issuer(it) && !roots.contains(&subject(it))) {
+        if !authorities.contains(sent) {
+            content.set(CA, format!("{}\n{}", content.get(CA).trim_end(), sent.to_pem(LineEnding::LF)?));
+            authorities.push(sent.clone());
         }
     }
-    let mut issuers = authorities.iter().map(|it| it.tbs_certificate().issuer());
-    if let Some(missing) = issuers.find(|issuer| !authorities.iter().any(|it| subject(it) == **issuer)) {
-        return Err(format!("MySQL needs the chain up to the root CA; add the certificate of {missing} to {CA}").into());
+    let mut needed = vec![issuer(leaf)];
+    while !needed.iter().any(|name| roots.contains(name)) {
+        let Some(index) = authorities.iter().position(|it| needed.contains(&subject(it))) else {
+            let name = needed.pop().unwrap_or_default();
+            return Err(
+                format!("MySQL needs the chain up to the root CA; add the certificate of {name} to {CA}").into()
+            );
+        };
+        needed.push(issuer(&authorities.swap_remove(index)));
     }
-    content.set(CA, bundle);
     Ok(content)
 }
 
-fn parse_all(pem: &str) -> Result<Vec<Certificate>, Error> {
-    CertificateDer::pem_slice_iter(pem.as_bytes()).map(|der| Ok(Certificate::from_der(&der?)?)).collect()
+fn parse_all(pem: &str) -> Vec<Certificate> {
+    CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(|der| Certificate::from_der(&der.ok()?).ok()).collect()
 }
 
 /// Returns the time at which a certificate expires, in Unix seconds.
@@ -307,6 +312,7 @@ mod tests {
         let both = format!("{root}{middle}");
         assert_eq!(bundle(&root, &[&leaf, &middle, &signed("root", "older")]).unwrap(), both);
         assert_eq!(bundle(&both, &[&leaf, &middle]).unwrap(), both);
+        bundle(&(both + &signed("unrelated", "absent")), &[&leaf]).unwrap();
         assert!(bundle(&middle, &[&leaf, &middle, &root]).unwrap_err().contains("CN=root to ca.crt"));
     }
 }

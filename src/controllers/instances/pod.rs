@@ -120,9 +120,8 @@ impl<'a> PodBuilder<'a> {
     /// Adds the template's labels and annotations. Baton's own take precedence.
     fn metadata(&self, own: ObjectMeta) -> ObjectMeta {
         let template = self.template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default();
-        let istio = (!template::configures_istio(&template)).then(|| (template::LABEL_ISTIO.into(), "false".into()));
         let labels = template.labels.into_iter().flatten().chain(own.labels.clone().into_iter().flatten());
-        ObjectMeta { labels: Some(labels.chain(istio).collect()), annotations: template.annotations, ..own }
+        ObjectMeta { labels: Some(labels.collect()), annotations: template.annotations, ..own }
     }
 
     fn template_spec(&self) -> Option<&PodSpec> {
@@ -348,14 +347,5 @@ mod tests {
             (check["spec"]["containers"].as_array().unwrap().len(), &check["spec"]["nodeSelector"]["disk"]),
             (1, &json!("ssd"))
         );
-    }
-
-    /// <https://istio.io/latest/docs/ops/deployment/application-requirements/#server-first-protocols>
-    #[test]
-    fn pods_decline_istio_unless_the_template_configures_it() {
-        let label = |given| pods(given).map(|pod| pod["metadata"]["labels"][template::LABEL_ISTIO].clone());
-        assert_eq!(label(None), ["false", "false"]);
-        let meshed = json!({ "metadata": { "annotations": { "proxy.istio.io/config": "{}" } } });
-        assert_eq!(label(Some(meshed)), [Value::Null, Value::Null]);
     }
 }

@@ -60,11 +60,15 @@ impl Support {
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &cluster.key.namespace);
         let (managers, mut problem) = (Box::pin(certificates::managers(&secrets, cluster)).await?, None);
         let certificate = noting(Box::pin(certificates::servers(&secrets, cluster)).await, &mut problem)?;
-        let has_certificate = certificate.is_some() || {
-            let name = names::server_secret(&cluster.key.name);
-            let stored = call("read a Secret", secrets.get_opt(&name)).await?;
-            stored.is_some_and(|secret| objects::belongs_to(&secret.metadata, &cluster.key.name))
+        let in_use = match certificate.clone() {
+            None => {
+                let stored = call("read a Secret", secrets.get_opt(&names::server_secret(&cluster.key.name))).await?;
+                let own = stored.filter(|secret| objects::belongs_to(&secret.metadata, &cluster.key.name));
+                own.as_ref().map(super::secrets::Content::of)
+            }
+            current => current,
         };
+        let has_certificate = in_use.is_some();
         let ca = certificate.as_ref().map(|content| content.get("ca.crt"));
         let accounts = match cluster.object.spec.has_only_instances() {
             true => noting(Box::pin(Generated::ensure(&secrets, cluster, ca)).await, &mut problem)?,
@@ -73,7 +77,7 @@ impl Support {
         noting(Box::pin(keep(client, cluster, objects::instances_service(cluster))).await, &mut problem)?;
         let budget = objects::disruption_budget(cluster, members::selector(&cluster.object));
         noting(Box::pin(keep(client, cluster, budget)).await, &mut problem)?;
-        let certificate_expiry_s = certificate.as_ref().and_then(certificates::expiry_s);
+        let certificate_expiry_s = in_use.as_ref().and_then(certificates::expiry_s);
         let (inputs, read_at) = (inputs(cluster), Instant::now());
         Ok(Self { managers, accounts, certificate_expiry_s, problem, has_certificate, inputs, read_at })
     }

@@ -3,17 +3,7 @@
 use k8s_openapi::{
     DeepMerge,
     api::core::v1::{Container, PodSecurityContext, ResourceRequirements, SecurityContext, Volume, VolumeMount},
-    apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
-
-/// Label that decides whether Istio adds its sidecar to a pod.
-pub(crate) const LABEL_ISTIO: &str = "sidecar.istio.io/inject";
-
-/// Checks whether the user has configured Istio for a pod. Otherwise a pod that serves MySQL gets no sidecar, which by
-/// default waits for the client's first byte while the client waits for the server's greeting.
-pub(crate) fn configures_istio(metadata: &ObjectMeta) -> bool {
-    metadata.labels.iter().chain(&metadata.annotations).flatten().any(|(key, _)| key.contains("istio.io/"))
-}
 
 /// Adds Baton's volumes to the template's. A template must declare each volume that a sidecar mounts, so an `emptyDir`
 /// with the name of one of Baton's volumes is a placeholder, which Baton replaces. The exception is `tmp`, for which

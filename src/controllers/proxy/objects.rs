@@ -25,10 +25,7 @@ use super::DRAIN_MAX;
 use crate::{
     controllers::{
         control::{Managers, issuer::new_identity},
-        instances::{
-            InstanceSettings, containers,
-            template::{LABEL_ISTIO, configures_istio},
-        },
+        instances::{InstanceSettings, containers},
         model::{Problem, digest},
         shared::Shared,
     },
@@ -156,7 +153,6 @@ impl Objects<'_> {
         let found = self.own::<Deployment>(&self.name()).await?;
         let mut template = self.template(spec, pods);
         let image = keep_image(&mut template, found.as_ref().map(|it| &it.spec.template), &pods.image);
-        decline_istio(&mut template, found.as_ref().map(|it| &it.spec.template));
         let (selector, replicas) =
             (json!({ "matchLabels": labels(&self.key.name) }), spec.replicas.unwrap_or(REPLICAS));
         // A proxy is replaced only after its successor has been in the Service for a moment.
@@ -269,16 +265,6 @@ fn keep_image(template: &mut Value, running: Option<&PodTemplateSpec>, newest: &
     image.to_owned()
 }
 
-/// Turns off Istio's sidecar, unless that alone would restart the `running` pods.
-fn decline_istio(template: &mut Value, running: Option<&PodTemplateSpec>) {
-    let (metadata, running) = (&mut template["metadata"], &json!(running)["metadata"]);
-    let restarts = metadata["annotations"][ANNOTATION_POD_HASH] != running["annotations"][ANNOTATION_POD_HASH];
-    let is_configured = serde_json::from_value(metadata.clone()).is_ok_and(|it| configures_istio(&it));
-    if !is_configured && (restarts || running["labels"][LABEL_ISTIO] == "false") {
-        metadata["labels"][LABEL_ISTIO] = json!("false");
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -294,24 +280,5 @@ mod tests {
         assert_eq!([next(1, &running), next(2, &running)], ["baton:1", "baton:2"]);
         running["metadata"]["annotations"][ANNOTATION_RESTARTED] = json!("2027-01-05T09:30:00Z");
         assert_eq!(next(1, &running), "baton:2");
-    }
-
-    /// <https://istio.io/latest/docs/ops/deployment/application-requirements/#server-first-protocols>
-    #[test]
-    fn istio_is_declined_with_the_next_restart_unless_it_is_configured() {
-        let pod = |hash: &str, labels: Value| json!({ "metadata": { "annotations": { ANNOTATION_POD_HASH: hash }, "labels": labels } });
-        let (plain, declined) = (pod("a", json!({})), pod("a", json!({ LABEL_ISTIO: "false" })));
-        let meshed = pod("a", json!({ "istio.io/rev": "stable" }));
-        for (wanted, running, expected) in [
-            (&plain, &Value::Null, &declined),
-            (&plain, &plain, &plain),
-            (&plain, &declined, &declined),
-            (&plain, &pod("b", json!({})), &declined),
-            (&meshed, &Value::Null, &meshed),
-        ] {
-            let mut template = wanted.clone();
-            decline_istio(&mut template, serde_json::from_value(running.clone()).ok().as_ref());
-            assert_eq!(template, *expected, "{running}");
-        }
     }
 }

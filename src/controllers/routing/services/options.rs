@@ -35,14 +35,18 @@ pub(crate) enum Change {
 }
 
 /// Creates `service` with its options, because admission webhooks choose the load balancer's controller only then. Creates
-/// nothing if there are no options or Kubernetes refuses them. The caller applies `service` afterwards.
+/// nothing if there are no options or Kubernetes refuses them. The caller applies `service` afterwards. Any other error is
+/// returned, because a plain Service would miss those webhooks for good.
 pub(super) async fn create(api: &Api<Service>, service: &Service, options: &ServiceOptions) -> Result<(), CallError> {
     if *options == ServiceOptions::default() {
         return Ok(());
     }
     // The options replace Baton's labels. The Service thus differs until Baton's field manager has applied its part, and
     // a later change of the options cannot remove that part.
-    match send(api, &service.name_any(), with_options(json!(service), options)).await {
+    let mut wanted = with_options(json!(service), options);
+    // With another hash, `apply` runs once more, and gives up the ports.
+    wanted["metadata"]["annotations"][ANNOTATION_HASH] = json!("");
+    match send(api, &service.name_any(), wanted).await {
         Err(error) if error.is_refusal() => Ok(()),
         result => result,
     }

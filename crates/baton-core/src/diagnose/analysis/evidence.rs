@@ -56,7 +56,7 @@ fn failed(failure: &Failure, failures: u32) -> String {
 fn describe_failure(failure: &Failure, times: &str) -> String {
     let what = match failure.kind {
         FailureKind::Refused => "refuses connections",
-        FailureKind::Silent => "does not respond within the probe timeout",
+        FailureKind::Silent => "does not respond to probes",
         FailureKind::Address => "is unreachable because its host name does not resolve or has no route",
         FailureKind::Credentials => "is running but rejects Baton's user name or password",
         FailureKind::Saturated => "is running but has reached max_connections",
