@@ -101,7 +101,7 @@ pub(super) fn run(import: Import) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(Refused(reasons)) => {
             for reason in &reasons {
-                fail(reason, 1);
+                let _code = fail(reason, 1);
             }
             ExitCode::FAILURE
         }
