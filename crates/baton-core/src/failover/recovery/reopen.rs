@@ -354,6 +354,10 @@ impl Machine {
     fn reopen_semi_sync_action(&self) -> Action {
         match &self.reopen.membership {
             Some(membership) => Action::LosslessSemiSync { acks: membership.acks, on: true },
+            // A primary that has restarted since has MySQL's default timeout, after which it commits without ACKs.
+            None if self.policy.semi_sync.is_some() => {
+                Action::LosslessSemiSync { acks: self.record.wait_count, on: true }
+            }
             None => Action::SemiSyncSource { on: true, wait_count: self.record.wait_count },
         }
     }
@@ -387,7 +391,7 @@ mod tests {
         failover::recovery::Cause,
         model::{
             id::Epoch,
-            policy::{InstanceRole, ServerFacts},
+            policy::{InstanceRole, SemiSync, ServerFacts},
         },
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
@@ -431,5 +435,19 @@ mod tests {
         assert!(objects(false, 1, 101) && !objects(true, 1, 101), "a transaction that originated on the primary");
         assert!(objects(true, 3, 1), "a transaction from another server");
         assert!(!objects(false, 1, 100), "no additional transaction");
+    }
+
+    #[test]
+    fn rollback_restores_lossless_semi_sync_if_baton_manages_it() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.semi_sync(1);
+        let (snapshot, mut policy) = (cluster.look(), policy());
+        let mut action = |semi_sync| {
+            policy.semi_sync = semi_sync;
+            let cause = Cause { analysis: "Switchover".to_owned(), server: addr("p"), reason: String::new() };
+            Machine::new(&snapshot, &policy, cause, Epoch(7), "a", Mono(0)).reopen_semi_sync_action()
+        };
+        assert_eq!(action(None), Action::SemiSyncSource { on: true, wait_count: 1 });
+        assert_eq!(action(Some(SemiSync { acks: 1, zones: 1 })), Action::LosslessSemiSync { acks: 1, on: true });
     }
 }
