@@ -120,6 +120,7 @@ fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition>
     let conditions =
         conditions.chain(condition(cluster, "Replicating").filter(|it| Reason::NotReplicating.is(&it.reason)));
     let conditions = conditions.chain(condition(cluster, "SpecWarning").filter(|it| is_about_hooks(it)));
+    let conditions = conditions.chain(condition(cluster, "Stalled").filter(|it| it.status == "True"));
     let active = instances::inactive(cluster).is_none();
     let blocked = instances::rollout(cluster).is_some_and(|rollout| rollout.problem.is_some());
     conditions.filter(move |_| active).chain(condition(cluster, UP_TO_DATE).filter(|_| blocked))
@@ -281,5 +282,13 @@ mod tests {
                 code.name()
             );
         }
+    }
+
+    #[test]
+    fn spec_that_cannot_be_applied_does_not_pass() {
+        let mut stalled = healthy();
+        set(&mut stalled, "Stalled", "True", "ServiceOptionsRefused", "invalid range");
+        let (text, passed) = examine(&cluster(stalled), &PodNames::default(), now());
+        assert!(!passed && text.contains("invalid range"), "{text}");
     }
 }

@@ -21,7 +21,8 @@ use rustls::{
 use serde_json::json;
 use x509_cert::{
     Certificate,
-    der::{Decode, EncodePem, pem::LineEnding},
+    der::{Decode, EncodePem, oid::AssociatedOid, pem::LineEnding},
+    ext::pkix::AuthorityKeyIdentifier,
 };
 
 use super::{
@@ -197,6 +198,11 @@ fn with_whole_chain(mut content: Content) -> Result<Content, Error> {
             authorities.push(sent.clone());
         }
     }
+    let mut extensions = leaf.tbs_certificate().extensions().into_iter().flatten();
+    let names_key = extensions.any(|it| it.extn_id == AuthorityKeyIdentifier::OID);
+    if subject(leaf) == issuer(leaf) && !names_key && !authorities.contains(leaf) {
+        return Err("it has the subject of its CA, so MySQL takes it for self-signed; use another common name".into());
+    }
     let mut needed = vec![issuer(leaf)];
     while !needed.iter().any(|name| roots.contains(name)) {
         let Some(index) = authorities.iter().position(|it| needed.contains(&subject(it))) else {
@@ -313,6 +319,7 @@ mod tests {
         assert_eq!(bundle(&root, &[&leaf, &middle, &signed("root", "older")]).unwrap(), both);
         assert_eq!(bundle(&both, &[&leaf, &middle]).unwrap(), both);
         bundle(&(both + &signed("unrelated", "absent")), &[&leaf]).unwrap();
+        assert!(bundle(&root, &[&signed("root", "root")]).unwrap_err().contains("subject of its CA"));
         assert!(bundle(&middle, &[&leaf, &middle, &root]).unwrap_err().contains("CN=root to ca.crt"));
     }
 }

@@ -118,7 +118,10 @@ async fn kubectl_gets_completions_for_commands_flags_and_clusters() {
         "clusters": [{ "name": "c", "cluster": { "server": format!("http://{}", listener.local_addr().unwrap()) } }],
     });
     let list = axum::routing::get(async || r#"{"metadata": {}, "items": [{"metadata": {"name": "shop"}}]}"#);
-    let api = axum::Router::new().route("/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlclusters", list);
+    let api = axum::Router::new().route("/apis/mysql.baton.dev/v1alpha1/namespaces/prod/mysqlclusters", list.clone());
+    let api = api
+        .route("/api/v1/namespaces", list)
+        .fallback(async || (axum::http::StatusCode::NOT_FOUND, "404 page not found"));
     tokio::spawn(axum::serve(listener, api).into_future());
     let folder = Folder::new().unwrap();
     let path = folder.path().join("config");
@@ -130,10 +133,14 @@ async fn kubectl_gets_completions_for_commands_flags_and_clusters() {
         ("-n prod switchover --dry-run ", "shop\n:4\n"),
         ("hooks test --namespace=prod s", "shop\n:4\n"),
         ("-nprod status shop ", ":4\n"),
+        ("status -n ", "shop\n:4\n"),
+        ("status --context ", "c\n:4\n"),
         ("status ", ":4\n"),
         ("load shop ", ":0\n"),
     ] {
         let words = Vec::from_iter(["--kubeconfig", path.to_str().unwrap()].into_iter().chain(typed.split(' ')));
         assert_eq!(run("kubectl_complete-baton", &words), (0, expected.to_owned()), "{typed}");
     }
+    let (code, error) = run("kubectl-baton", &["--kubeconfig", path.to_str().unwrap(), "status"]);
+    assert!(code == 1 && error.contains("install Baton"), "{error}");
 }

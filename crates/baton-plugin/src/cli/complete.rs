@@ -5,12 +5,13 @@ use std::{collections::BTreeMap, time::Duration};
 
 use baton_api::v1alpha1::MysqlCluster;
 use clap::{Arg, Command, CommandFactory};
-use kube::{ResourceExt, api::ListParams};
+use k8s_openapi::api::core::v1::Namespace;
+use kube::{Api, ResourceExt, api::ListParams, config::Kubeconfig};
 
 use super::Plugin;
 use crate::{Access, Target};
 
-/// Longest time for which the shell waits for the names of the clusters.
+/// Longest time for which the shell waits for the API server.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The meaning of the complete words.
@@ -32,8 +33,8 @@ pub(super) async fn answer(words: &[String]) -> String {
             typed.command.get_arguments().filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect()
         }
         Some(("file" | "kubeconfig", _)) => return ":0\n".to_owned(),
-        Some(("cluster" | "target", _)) => {
-            tokio::time::timeout(TIMEOUT, clusters(&typed.flags)).await.ok().flatten().unwrap_or_default()
+        Some((kind @ ("cluster" | "target" | "namespace" | "context"), _)) => {
+            tokio::time::timeout(TIMEOUT, names(kind, &typed.flags)).await.ok().flatten().unwrap_or_default()
         }
         Some((_, arg)) => arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect(),
         None => typed.command.get_subcommands().map(|command| command.get_name().to_owned()).collect(),
@@ -69,11 +70,19 @@ fn flag_with_value<'a>(command: &'a Command, word: &'a str) -> Option<(&'a Arg, 
     })
 }
 
-async fn clusters(flags: &BTreeMap<&str, &str>) -> Option<Vec<String>> {
+async fn names(kind: &str, flags: &BTreeMap<&str, &str>) -> Option<Vec<String>> {
     let flag = |name: &str| flags.get(name).filter(|it| !it.is_empty()).map(ToString::to_string);
+    if kind == "context" {
+        let config = flag("kubeconfig").map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok()?;
+        return Some(config.contexts.into_iter().map(|context| context.name).collect());
+    }
     let kubeconfig = flag("kubeconfig").map(Into::into);
     let access =
         Access::new(Target { kubeconfig, context: flag("context"), namespace: flag("namespace") }).await.ok()?;
+    if kind == "namespace" {
+        let found = Api::<Namespace>::all(access.client).list_metadata(&ListParams::default()).await.ok()?;
+        return Some(found.iter().map(ResourceExt::name_any).collect());
+    }
     let found = access.api::<MysqlCluster>().list_metadata(&ListParams::default()).await.ok()?;
     Some(found.iter().map(ResourceExt::name_any).collect())
 }
