@@ -66,7 +66,7 @@ class DockerTest(unittest.TestCase):
     def test_gate_runs_in_the_development_container_on_x86(self) -> None:
         self.assertIn("x86-64", self.call("make test", succeeds=False))
         self.stand_in("uname", "echo x86_64")
-        self.assertRegex(self.call("make test"), r"--privileged.*CLUSTER=local.*\|make\|test\|")
+        self.assertRegex(self.call("make test"), r"--privileged.*CLUSTER=local.*make.sh\|test\|")
 
     def test_plugin_is_built_for_this_machine(self) -> None:
         self.assertIn("|PLATFORM=darwin-arm64|", self.call("dev/docker.sh plugin"))
