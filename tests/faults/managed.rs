@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use baton::testing::process::Signal;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    invariants::{Expect, Report},
+    invariants::{Expect, Report, is_writable},
+    operators::frozen,
     scenario::{Scenario, scenario},
     testbed::{Setup, TIMEOUT, Testbed},
 };
@@ -33,6 +35,12 @@ pub fn scenarios() -> Vec<Scenario> {
             90,
             "like F14, but Baton manages semi-sync: it restores the timeout, and no confirmed write is lost",
             timeout_restored,
+        ),
+        scenario(
+            "F14-restarted",
+            120,
+            "the primary restarts with MySQL's default timeout, and the failover is aborted: semi-sync stays lossless",
+            timeout_after_rollback,
         ),
         scenario(
             "F15-kept",
@@ -68,6 +76,32 @@ async fn timeout_restored(name: String) -> anyhow::Result<Report> {
     bed.bring_back(0).await?;
     let report = bed.verify(Expect::default()).await?;
     Ok(report.with_note(format!("repaired after {repaired_ms} ms")))
+}
+
+/// Holds the leader just after it has made the restarted primary writable, before any repair could set the timeout.
+async fn timeout_after_rollback(name: String) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, Setup { writers: 2, rate: 10, ..managed_semi_sync(2) }).await?;
+    let variable = "SELECT @@GLOBAL.rpl_semi_sync_source_timeout";
+    let (lossless, leader) = (bed.value(0, variable).await?, bed.leader().await?.number);
+    bed.pods[leader].arm(&["STOP before:StopReceiver".to_owned(), "STOP after:Unfence".to_owned()])?;
+    // It comes back fenced, like an instance, and with the default timeout.
+    bed.server_mut(0).drop_options("rpl_semi_sync_source_timeout");
+    bed.server_mut(0).add_options(["--offline-mode=ON".to_owned()]);
+    bed.mark_fault("kill");
+    bed.server_mut(0).crash()?;
+    frozen(&bed, leader, "before:StopReceiver").await?;
+    // With one of the two semi-sync replicas gone, the failover cannot promote.
+    bed.server_mut(1).crash()?;
+    bed.pods[leader].signal(Signal::Continue)?;
+    bed.bring_back(0).await?;
+    let writable = async |bed: &Testbed| is_writable(bed.server(0)).await;
+    bed.until("the old primary to be writable again", TIMEOUT, writable).await?;
+    frozen(&bed, leader, "after:Unfence").await?;
+    let found = bed.value(0, variable).await?;
+    ensure!(found == lossless, "the primary is writable with a semi-sync timeout of {found} ms");
+    bed.pods[leader].signal(Signal::Continue)?;
+    bed.bring_back(1).await?;
+    bed.verify(Expect { failovers: NONE, waits: true, ..Expect::of_another_leader() }).await
 }
 
 /// Returns the indexes of the three replicas on which semi-sync is active.

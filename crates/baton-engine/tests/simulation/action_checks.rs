@@ -144,6 +144,7 @@ impl State {
             (Statement::Unfence, Response::Done) => {
                 self.check_old_primary_is_fenced(server);
                 self.check_promoter_is_current(operator, server);
+                self.check_semi_sync_cannot_time_out(server);
             }
             _ => {}
         }
@@ -161,6 +162,15 @@ impl State {
         if self.manages_semi_sync() && !written && self.under_way().is_none() {
             self.fleet
                 .fail(|| format!("semi-sync: ACKs are enabled on server {server}, which is not in status.semiSync"));
+        }
+    }
+
+    /// Checks that a server with managed semi-sync is not made writable while its commits would stop waiting for ACKs
+    /// after a timeout (I1).
+    fn check_semi_sync_cannot_time_out(&mut self, server: usize) {
+        let found = &self.fleet.servers[server];
+        if self.manages_semi_sync() && found.open() && found.source_side && found.has_default_timeout {
+            self.fleet.fail(|| format!("I1: server {server} is made writable with the default semi-sync timeout"));
         }
     }
 

@@ -240,10 +240,10 @@ impl RunningAction<'_> {
             Action::StartFeed { source } => self.start_feed(source).await?,
             Action::ReleaseFeed { source } => self.release_feed(source).await?,
             Action::SetReadOnly => self.all([Statement::ReadOnly, Statement::Offline(false)]).await?,
-            Action::SemiSyncSource { on, wait_count }
-            | Action::LosslessSemiSync { acks: wait_count, on: on @ true } => {
-                self.execute(Statement::SemiSyncSource(*on, *wait_count)).await?;
+            Action::SemiSyncSource { on, wait_count } => {
+                self.execute(Statement::SemiSyncSource(*on, *wait_count)).await?
             }
+            Action::LosslessSemiSync { acks, on: true } => self.execute(Statement::LosslessSemiSync(*acks)).await?,
             Action::Acknowledge { on } => {
                 let replica = Statement::SemiSyncReplica(*on);
                 self.all([replica, Statement::StopReceiver, Statement::StartReceiver]).await?;
@@ -251,8 +251,8 @@ impl RunningAction<'_> {
             Action::EmptyCommit => self.empty_commit().await?,
             Action::AdoptOwnTransactions { from, set } => self.adopt(from, set).await?,
             Action::AllowConnections { .. } => self.execute(Statement::AllowConnections).await?,
-            // Simulated servers always have the semi-sync plugins and an infinite semi-sync timeout. They have no rows
-            // that could be duplicates.
+            // Simulated servers always have the semi-sync plugins, and their probes show no semi-sync timeout. They have
+            // no rows that could be duplicates.
             Action::LosslessSemiSync { .. } | Action::LoadSemiSync | Action::SkipOwnDuplicate { .. } => {}
             Action::SemiSyncReplica { on } => self.execute(Statement::SemiSyncReplica(*on)).await?,
             Action::Claim { epoch, valid_ms } => self.claim(*epoch, *valid_ms).await?,

@@ -126,6 +126,8 @@ pub struct Server {
     pub offline: bool,
     pub source_side: bool,
     pub wait_count: u32,
+    /// Whether the server has restarted with MySQL's default timeout for semi-sync ACKs.
+    pub has_default_timeout: bool,
     pub replica_side: bool,
     pub sessions: BTreeMap<u64, Session>,
     pub lock: Option<u64>,
@@ -197,6 +199,7 @@ impl Server {
             offline: false,
             source_side: false,
             wait_count: 1,
+            has_default_timeout: false,
             replica_side: false,
             sessions: BTreeMap::new(),
             lock: None,
@@ -310,7 +313,7 @@ impl Server {
         let fenced = self.config.boots_fenced || self.channel.is_some();
         (self.read_only, self.super_read_only, self.read_only_since_boot) = (fenced, fenced, fenced);
         self.offline = false;
-        self.source_side = self.config.source_side;
+        (self.source_side, self.has_default_timeout) = (self.config.source_side, !self.config.source_side);
         self.life += usize::from(std::mem::take(&mut self.leaves));
         self.addressed = true;
     }

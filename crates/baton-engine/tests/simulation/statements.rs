@@ -50,6 +50,8 @@ pub enum Statement {
     AdministratorsOnly,
     EndClients,
     SemiSyncSource(bool, u32),
+    /// Removes the timeout of semi-sync, and enables its source side with this number of ACKs.
+    LosslessSemiSync(u32),
     SemiSyncReplica(bool),
     NewestEpoch,
     /// Kills the other sessions that carry an epoch, unless one of them has a higher epoch.
@@ -127,6 +129,10 @@ impl Fleet {
             Statement::CloseOffline => self.read_only(index, since),
             Statement::EndClients => self.done(|fleet| fleet.cut_off_clients(index)),
             Statement::SemiSyncSource(on, wait_count) => self.semi_sync_source(index, *on, *wait_count),
+            Statement::LosslessSemiSync(acks) => {
+                self.servers[index].has_default_timeout = false;
+                self.semi_sync_source(index, true, *acks)
+            }
             Statement::ForgetSource | Statement::ChangeSource(..) => self.change_source(index, statement),
             Statement::WriteEpoch(epoch) => self.write_epoch(index, *epoch, since > 0),
             Statement::EmptyCommit => self.empty_commit(index, session),
