@@ -44,6 +44,17 @@ in_development() {
     /checkout/dev/docker/make.sh "$@"
 }
 
+# Some of the test servers exist only for x86-64.
+gate() {
+  dev/needs.sh docker-test
+  if [ "$(uname -m)" = x86_64 ]; then
+    in_development test
+  else
+    in_development test-fast
+    echo "warning: this was only make test-fast; the rest of the gate needs an x86-64 processor, and has not run" >&2
+  fi
+}
+
 plugin() {
   platform=${1:-$(uname -sm | tr '[:upper:] ' '[:lower:]-' | sed -E 's/^(mingw|msys).*-/windows-/; s/x86_64/amd64/; s/aarch64/arm64/')}
   program=kubectl-baton
@@ -65,7 +76,7 @@ case $action in
     ;;
   demo-down) kind delete cluster --name "$name" --kubeconfig "$state/host-kubeconfig" && rm -rf "$state" ;;
   run) in_demo baton-demo-tools "$@" ;;
-  test) dev/needs.sh docker-test && in_development test ;;
+  test) gate ;;
   make) dev/needs.sh docker && in_development "$@" ;;
   plugin) plugin "$@" ;;
   *) sed -n '4,7s/^# //p' dev/docker.sh >&2 && exit 2 ;;

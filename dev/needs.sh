@@ -32,11 +32,7 @@ debian() {
 case $1 in
   docker) engine ;;
   docker-demo) engine; apparmor; program kind https://kind.sigs.k8s.io ;;
-  docker-test)
-    engine
-    [ "$(uname -m)" = x86_64 ] || lacks "an x86-64 processor for the test servers; dev/docker.sh make test-fast needs none"
-    apparmor
-    ;;
+  docker-test) engine; apparmor ;;
   demo)
     debian
     [ -n "${BATON_BINARY:+${BATON_WRITERS_BINARY:-}}" ] || program cargo https://rustup.rs

@@ -63,8 +63,8 @@ class DockerTest(unittest.TestCase):
         self.stand_in("docker", "false")
         self.assertRegex(self.call("make test", succeeds=False), r"(?s)root.*cargo.*micromamba.*npm.*Docker")
 
-    def test_gate_runs_in_the_development_container_on_x86(self) -> None:
-        self.assertIn("x86-64", self.call("make test", succeeds=False))
+    def test_gate_runs_in_the_development_container_and_names_what_arm64_leaves_out(self) -> None:
+        self.assertRegex(self.call("make test"), r"(?s)make.sh\|test-fast\|.*x86-64 processor, and has not run")
         self.stand_in("uname", "echo x86_64")
         self.assertRegex(self.call("make test"), r"--privileged.*CLUSTER=local.*make.sh\|test\|")
 
