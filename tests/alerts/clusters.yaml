@@ -60,6 +60,13 @@ tests:
       - { series: 'baton_cluster_condition{cluster="prod/shop",type="Ready"}', values: '1x30' }
       - { series: 'baton_cluster_condition{cluster="prod/shop",type="FailoverReady"}', values: '0x30' }
       - { series: 'baton_cluster_condition{cluster="prod/shop",type="Automatic"}', values: '1x30' }
+      - { series: 'baton_instances{cluster="prod/shop",state="desired"}', values: '3x30' }
+      - { series: 'baton_cluster_servers{cluster="prod/shop"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="dev/single",type="Ready"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="dev/single",type="FailoverReady"}', values: '0x30' }
+      - { series: 'baton_cluster_condition{cluster="dev/single",type="Automatic"}', values: '1x30' }
+      - { series: 'baton_instances{cluster="dev/single",state="desired"}', values: '1x30' }
+      - { series: 'baton_cluster_servers{cluster="dev/single"}', values: '1x30' }
       - { series: 'baton_cluster_condition{cluster="prod/typo",type="Stalled"}', values: '1x30' }
     promql_expr_test:
       - expr: count by (cluster, alertname) (ALERTS{alertstate="firing",cluster!=""})

@@ -70,7 +70,9 @@ groups:
     expr: >-
       max by (cluster) (baton_cluster_condition{type="FailoverReady"}) == 0 and on
       (cluster) max by (cluster) (baton_cluster_condition{type="Automatic"}) == 1 and on
-      (cluster) max by (cluster) (baton_cluster_condition{type="Ready"}) == 1
+      (cluster) max by (cluster) (baton_cluster_condition{type="Ready"}) == 1 unless on
+      (cluster) (max by (cluster) (baton_instances{state="desired"}) == 1 and on
+      (cluster) max by (cluster) (baton_cluster_servers) == 1)
     for: 10m
     labels:
       severity: warning

@@ -141,7 +141,9 @@ pub const CLUSTERS: &[Alert] = &[
         expr: concat!(
             r#"max by (cluster) (baton_cluster_condition{type="FailoverReady"}) == 0 "#,
             r#"and on (cluster) max by (cluster) (baton_cluster_condition{type="Automatic"}) == 1 "#,
-            r#"and on (cluster) max by (cluster) (baton_cluster_condition{type="Ready"}) == 1"#
+            r#"and on (cluster) max by (cluster) (baton_cluster_condition{type="Ready"}) == 1 "#,
+            r#"unless on (cluster) (max by (cluster) (baton_instances{state="desired"}) == 1 "#,
+            "and on (cluster) max by (cluster) (baton_cluster_servers) == 1)"
         ),
         about: "The primary is healthy, but Baton could not fail over if it failed now.",
         advice: "Read the FailoverReady condition to see what blocks a failover.",
