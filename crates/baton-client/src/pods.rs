@@ -53,7 +53,8 @@ pub fn servers_of<'a>(
         let addr = ServerAddr::new(status.pod_ip.as_deref()?, port).ok().filter(|_| !ended)?;
         let place = spec.node_name.as_ref().and_then(|node| places.get(node)).cloned().unwrap_or_default();
         let (Place { zone, region }, labels, pod_name) = (place, pod.labels().clone(), pod.metadata.name.clone());
-        let facts = ServerFacts { zone, region, labels, pod: true, pod_name, ..ServerFacts::default() };
+        let node_name = spec.node_name.clone();
+        let facts = ServerFacts { zone, region, labels, pod: true, pod_name, node_name, ..ServerFacts::default() };
         let named = spec.hostname.as_ref().zip(spec.subdomain.as_ref());
         let tls_name = named.map(|(host, domain)| {
             format!("{host}.{domain}.{}.svc", pod.namespace().unwrap_or_else(|| "default".to_owned()))
@@ -90,6 +91,7 @@ mod tests {
         let server = found.values().next().unwrap();
         assert_eq!(server.facts.zone.as_deref(), Some("z1"));
         assert_eq!(server.facts.region, None);
+        assert_eq!(server.facts.node_name.as_deref(), Some("node-1"));
         assert_eq!(server.facts.labels["app"], "shop");
         assert_eq!(server.tls_name.as_deref(), Some("a.shop.default.svc"));
     }

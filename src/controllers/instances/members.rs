@@ -16,9 +16,12 @@ use crate::{
         Problem,
         pods::{Places, PodServer, servers_of},
     },
-    core::model::{
-        id::ServerAddr,
-        policy::{InstanceRole, PromotionRule, RuleMatch},
+    core::{
+        instances::cause::Cause,
+        model::{
+            id::ServerAddr,
+            policy::{InstanceRole, PromotionRule, RuleMatch},
+        },
     },
     v1alpha1::{
         LABEL_CLUSTER, MysqlCluster,
@@ -64,6 +67,8 @@ pub(crate) fn servers<'a>(
             Membership::Member => (Some(InstanceRole::Member), None),
             _ => (Some(InstanceRole::JoiningOrLeaving), Some(PromotionRule::MustNot)),
         };
+        server.facts.rejects_certificate =
+            instance.problem.as_ref().is_some_and(|problem| problem.reason == Cause::InvalidCertificate.to_string());
         Some((addr, server))
     };
     pods.into_iter().filter_map(server).collect()
@@ -141,5 +146,18 @@ mod tests {
         assert!(!engine_waits(&status("Pending", None, None)));
         assert!(!engine_waits(&status("Pending", Some("8.4.2"), Some("db:3306"))));
         assert!(!engine_waits(&json!({ "primary": "db:3306" })));
+    }
+
+    #[test]
+    fn engine_learns_which_instance_cannot_load_its_certificate() {
+        let rejects = |reason: &str| {
+            let problem = json!({ "reason": reason, "message": "", "since": "2026-01-01T00:00:00Z" });
+            let instance = json!({ "name": "shop-1", "state": "", "membership": "Member", "version": "8.4.2", "problem": problem });
+            let cluster = json!({ "metadata": {}, "spec": {}, "status": { "instances": [instance] } });
+            let pod = json!({ "metadata": { "name": "shop-1" }, "spec": { "containers": [] }, "status": { "podIP": "10.0.0.1" } });
+            let (cluster, pod) = (serde_json::from_value(cluster).unwrap(), serde_json::from_value(pod).unwrap());
+            servers(&cluster, [&pod], &Places::new()).pop_first().unwrap().1.facts.rejects_certificate
+        };
+        assert!(rejects("InvalidCertificate") && !rejects("VolumeFull"));
     }
 }

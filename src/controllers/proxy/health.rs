@@ -80,7 +80,9 @@ mod tests {
     /// Returns the reason of the condition for one proxy that has been troubled for a minute.
     fn reason(result: Result<Report, String>, writable_s: Option<u64>) -> Option<String> {
         let start = Instant::now();
-        let pods = [("a".to_owned(), ProxyPod { address: Some(addr("a")), is_leaving: false, problem: None })].into();
+        let pods =
+            [("a".to_owned(), ProxyPod { address: Some(addr("a")), node: None, is_leaving: false, problem: None })]
+                .into();
         let contacts =
             [(addr("a"), Contact { target: Default::default(), result, troubled_since: Some(start) })].into();
         let now = start + Duration::from_secs(60);

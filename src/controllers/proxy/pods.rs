@@ -28,6 +28,7 @@ const PODS_MAX: usize = 128;
 pub(super) struct ProxyPod {
     /// The address for clients, while the pod runs.
     pub(super) address: Option<ServerAddr>,
+    pub(super) node: Option<String>,
     pub(super) is_leaving: bool,
     /// The reason why the scheduler or the kubelet cannot run the pod.
     pub(super) problem: Option<String>,
@@ -40,6 +41,7 @@ fn describe(pod: &Pod) -> ProxyPod {
     let running = pod.status.as_ref().filter(|status| status.phase.as_deref() == Some("Running"));
     ProxyPod {
         address: running.and_then(|status| ServerAddr::new(status.pod_ip.as_ref()?, MYSQL_PORT).ok()),
+        node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         is_leaving: pod.metadata.deletion_timestamp.is_some(),
         problem: pod_problem(pod).map(|problem| problem.message),
     }

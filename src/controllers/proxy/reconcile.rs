@@ -30,7 +30,7 @@ use crate::{
         model::{Problem, desired::Desired},
         routing::{
             RouteContext,
-            services::{Front, Routing},
+            services::{EndpointPod, Front, Routing},
         },
         tasks::{Task, next_round, send_if_changed, spawn},
     },
@@ -209,7 +209,9 @@ impl<'a> Director<'a> {
             return None;
         }
         let (usable, routing) = (observed.usable(), self.routing.borrow().clone()?);
-        routing.set_proxy_pods(pods.iter().filter_map(|(name, pod)| Some((pod.address.as_ref()?, name))));
+        routing.set_proxy_pods(pods.iter().filter_map(|(name, pod)| {
+            Some((pod.address.as_ref()?, EndpointPod { name: name.clone(), node: pod.node.clone() }))
+        }));
         routing.set_front(if usable.is_empty() { Front::Primary } else { Front::Proxies(usable.clone()) });
         if self.publishing.as_ref().is_none_or(|(published, _)| *published != usable) {
             let task = publish(state.context.clone(), routing, self.published.clone());

@@ -39,6 +39,7 @@ use crate::{
     v1alpha1::mysql_cluster::routing::ServiceOptions,
 };
 use details::Details;
+pub(crate) use details::EndpointPod;
 use objects::{Claim, Family, claim, endpoint_of, owned_by_uid, proxies_of, service, slice, slice_name};
 
 pub use crate::controllers::model::routes::{ServiceConfig, ServiceRole};
@@ -172,9 +173,9 @@ impl Routing {
         self.details().update(desired, &self.config.service);
     }
 
-    /// Sets the address and the name of each pod of the proxy.
-    pub(crate) fn set_proxy_pods<'a>(&self, pods: impl Iterator<Item = (&'a ServerAddr, &'a String)>) {
-        self.details().proxies = pods.map(|(addr, name)| (addr.host().to_owned(), name.clone())).collect();
+    /// Sets the pods of the proxy, each with its address.
+    pub(crate) fn set_proxy_pods<'a>(&self, pods: impl Iterator<Item = (&'a ServerAddr, EndpointPod)>) {
+        self.details().proxies = pods.map(|(addr, pod)| (addr.host().to_owned(), pod)).collect();
     }
 
     fn details(&self) -> MutexGuard<'_, Details> {
@@ -398,7 +399,7 @@ fn same(found: &EndpointSlice, wanted: &EndpointSlice) -> bool {
     let [mut present, expected] = [found, wanted].map(|slice| slice.endpoints.clone().unwrap_or_default());
     // A Job or a new leader does not know the proxy's pods.
     for (endpoint, _) in present.iter_mut().zip(&expected).filter(|(_, expected)| expected.target_ref.is_none()) {
-        endpoint.target_ref = None;
+        (endpoint.target_ref, endpoint.node_name) = (None, None);
     }
     present == expected && wanted.labels().iter().all(|(name, value)| found.labels().get(name) == Some(value))
 }

@@ -155,6 +155,14 @@ pub struct ServerFacts {
     /// Name of the server's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_name: Option<String>,
+    /// Name of the node that runs the server's pod.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_name: Option<String>,
+    /// Whether the server's instance manager reports that `mysqld` cannot load its certificate.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rejects_certificate: bool,
     /// Set if Baton runs the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<InstanceRole>,

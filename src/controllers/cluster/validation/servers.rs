@@ -38,9 +38,7 @@ pub(crate) fn servers(
             region: server.region.clone(),
             labels: server.labels.clone(),
             promotion: server.promotion.map(promotion_rule),
-            pod: false,
-            pod_name: None,
-            instance: None,
+            ..ServerFacts::default()
         };
         if servers.insert(addr.clone(), facts).is_some() {
             return Err(Invalid::ServerTwice(addr));

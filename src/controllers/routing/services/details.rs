@@ -4,16 +4,26 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::{core::v1::ObjectReference, discovery::v1::EndpointSlice};
 
-use crate::{controllers::model::desired::Desired, v1alpha1::mysql_cluster::routing::ServiceOptions};
+use crate::{
+    controllers::model::desired::Desired, core::model::policy::ServerFacts,
+    v1alpha1::mysql_cluster::routing::ServiceOptions,
+};
+
+/// The pod behind an endpoint.
+#[derive(Debug, Clone)]
+pub(crate) struct EndpointPod {
+    pub(crate) name: String,
+    pub(crate) node: Option<String>,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Details {
     /// The options with which the Service is created.
     pub(super) options: ServiceOptions,
-    /// Names of the servers' pods, by IP address.
-    servers: BTreeMap<String, String>,
-    /// Names of the proxy's pods, by IP address.
-    pub(super) proxies: BTreeMap<String, String>,
+    /// The servers' pods, by IP address.
+    servers: BTreeMap<String, EndpointPod>,
+    /// The proxy's pods, by IP address.
+    pub(super) proxies: BTreeMap<String, EndpointPod>,
 }
 
 impl Details {
@@ -21,18 +31,20 @@ impl Details {
         let options = desired.routes.options.iter().find(|(name, _)| name == service);
         self.options = options.map(|(_, options)| options.clone()).unwrap_or_default();
         let servers = desired.policy.servers.iter();
-        self.servers = servers.filter_map(|(addr, it)| Some((addr.host().to_owned(), it.pod_name.clone()?))).collect();
+        let pod = |it: &ServerFacts| Some(EndpointPod { name: it.pod_name.clone()?, node: it.node_name.clone() });
+        self.servers = servers.filter_map(|(addr, facts)| Some((addr.host().to_owned(), pod(facts)?))).collect();
     }
 
-    /// Adds a `targetRef` to each endpoint that is a pod. Without one, AWS's load balancers skip the endpoint, and Linkerd
-    /// gives it no identity.
+    /// Adds `targetRef` and `nodeName` to each endpoint that is a pod. Without the first, AWS's load balancers skip the
+    /// endpoint, and Linkerd gives it no identity. Without the second, the traffic policy `Local` drops all connections.
     pub(super) fn name_pods(&self, mut slice: EndpointSlice) -> EndpointSlice {
         for endpoint in slice.endpoints.iter_mut().flatten() {
             let pod = endpoint.addresses.first().and_then(|ip| self.servers.get(ip).or_else(|| self.proxies.get(ip)));
-            endpoint.target_ref = pod.map(|name| ObjectReference {
+            endpoint.node_name = pod.and_then(|pod| pod.node.clone());
+            endpoint.target_ref = pod.map(|pod| ObjectReference {
                 kind: Some("Pod".to_owned()),
                 namespace: slice.metadata.namespace.clone(),
-                name: Some(name.clone()),
+                name: Some(pod.name.clone()),
                 ..ObjectReference::default()
             });
         }

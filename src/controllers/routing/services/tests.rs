@@ -218,11 +218,13 @@ async fn slice_of_a_deleted_cluster_is_rewritten_with_the_new_owner() {
 }
 
 /// AWS's `ip` targets need the pod: <https://github.com/kubernetes-sigs/aws-load-balancer-controller/blob/main/pkg/backend/endpoint_resolver.go>.
+/// The traffic policy `Local` needs the node: <https://kubernetes.io/docs/reference/networking/virtual-ips/#traffic-policies>.
 #[tokio::test]
-async fn endpoint_names_its_pod_and_a_new_leader_keeps_it() {
+async fn endpoint_names_its_pod_and_node_and_a_new_leader_keeps_them() {
     let (server, proxy, primary) = (ApiServer::new(), addr("10.0.0.9:3306"), addr("10.0.0.1:3306"));
     let (first, next) = (routing(&server), routing(&server));
-    first.set_proxy_pods([(&proxy, &"shop-proxy-a".to_owned())].into_iter());
+    let pod = EndpointPod { name: "shop-proxy-a".to_owned(), node: Some("node-1".to_owned()) };
+    first.set_proxy_pods([(&proxy, pod)].into_iter());
     first.set_front(Front::Proxies([proxy].into()));
     next.set_front(Front::Unchanged);
     for routing in [first, next] {
@@ -231,5 +233,6 @@ async fn endpoint_names_its_pod_and_a_new_leader_keeps_it() {
         let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
         let pod = json!({ "kind": "Pod", "namespace": "default", "name": "shop-proxy-a" });
         assert_eq!(slice["endpoints"][0]["targetRef"], pod);
+        assert_eq!(slice["endpoints"][0]["nodeName"], "node-1");
     }
 }

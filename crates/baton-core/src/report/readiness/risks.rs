@@ -43,6 +43,7 @@ impl Plan<'_> {
             (Reason::Checking, Self::unchecked),
             (Reason::LoginUnverified, Self::unverified_address),
             (Reason::LoginUnverified, Self::unverified_login),
+            (Reason::LoginUnverified, Self::unverified_certificate),
         ];
         checks.into_iter().find_map(|(reason, check)| Some((reason, check(self)?)))
     }
@@ -193,6 +194,17 @@ impl Plan<'_> {
         self.followers().chain(self.semi_sync_replicas()).find_map(|(addr, seen)| {
             let doubt = candidate::unverified_login(seen.channels.first()?, source, self.old.map(|(_, old)| old))?;
             Some(format!("Baton cannot verify that {addr} could log in to {chosen} after a failover: {doubt}"))
+        })
+    }
+
+    /// A server that has started with such a certificate presents it, and replicas refuse it although Baton may not.
+    fn unverified_certificate(&self) -> Option<String> {
+        let chosen = self.chosen.0;
+        self.policy.servers.get(chosen)?.rejects_certificate.then(|| {
+            format!(
+                "Baton cannot verify that replicas could log in to {chosen} after a failover, because that server \
+                 reports its certificate as unusable; see status.instances"
+            )
         })
     }
 

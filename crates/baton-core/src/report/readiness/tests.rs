@@ -329,3 +329,13 @@ fn death_that_would_not_be_detected_prevents_readiness() {
         assert_predicted(0, change, reason, text);
     }
 }
+
+#[test]
+fn candidate_that_rejects_its_certificate_prevents_readiness() {
+    let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
+    let chosen = assess_now(&mut cluster, &policy).would_promote.unwrap();
+    policy.servers.entry(chosen).or_default().rejects_certificate = true;
+    let found = assess_now(&mut cluster, &policy);
+    assert_eq!((found.ready, found.reason), (false, "LoginUnverified"), "{found:?}");
+    assert!(found.begins() && found.message.contains("certificate"), "{found:?}");
+}
