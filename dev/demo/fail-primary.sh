@@ -18,6 +18,8 @@ previous="$(jq .status.lastFailover.record <<<"$before")"
 
 begin_step "$1 the primary, $pod${2:-}"
 signal "$name" "$pod"
+# On a small machine, polling with kubectl would take a core from the failover.
+sleep 2
 follow "the failover" '.status.lastFailover | .record != '"$previous"' and (.phase | IN("Succeeded", "Failed", "Refused"))'
 read -r record phase < <(shop | jq -r '.status.lastFailover | "\(.record) \(.phase)"')
 [ "$phase" = Succeeded ] || die "the failover ended as $phase; for details, run: dev/kubectl -n $demo get mysqlfailover $record -o yaml"
