@@ -4,6 +4,7 @@ use baton::{
     backup::{plan::Target, protocol::Need},
     testing::{
         folder::Folder,
+        process::Signal,
         series::Series,
         servers::{self, Account},
         topology::Options,
@@ -115,6 +116,27 @@ async fn reused_gtids_end_the_range_and_earlier_times_stay_exact() {
     assert!(ranges.len() == 3 && ranges[0].until >= time, "{ranges:?}");
     lab.restore(&pod, Target::Time(time)).await.unwrap();
     assert_eq!(pod.sql(CHECKSUMS).await, checksums);
+}
+
+/// The archiver keeps its session, and never sees a smaller GTID set.
+#[tokio::test]
+async fn gtids_that_are_reused_between_two_rounds_end_the_range() {
+    let mut lab = lab_with(0, &[]).await;
+    lab.insert(1..=1).await;
+    let mut archiver = lab.protect().await;
+    let archived = archiver.catches_up(&lab).await.archived.unwrap();
+    archiver.0.process.signal(Signal::Stop).unwrap();
+    lab.primary().query("RESET BINARY LOGS AND GTIDS").await.unwrap();
+    lab.insert(100..=150).await;
+    assert!(super::lab::executed(lab.primary()).await.contains(&archived));
+    archiver.0.process.signal(Signal::Continue).unwrap();
+    archiver.catches_up(&lab).await;
+    lab.assignment.revision = "after the reset".to_owned();
+    let summary = archiver.reports(&lab, "a new summary", |_| true).await;
+    assert_eq!((summary.need, summary.open), (Some(Need::Gap), false));
+    lab.back_up(&[]).await.backup.unwrap();
+    archiver.reports(&lab, "a new range", |it| it.open).await;
+    lab.assert_restores().await;
 }
 
 #[tokio::test]

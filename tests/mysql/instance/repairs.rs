@@ -8,7 +8,7 @@ use baton::{
         protocol::{BOOTSTRAP, CONFIGURE, Phase, REPAIR, Repair},
     },
     on_series,
-    testing::{series::Series, wait::until},
+    testing::{process::Signal, series::Series, wait::until},
 };
 use mysql_async::prelude::Queryable;
 
@@ -20,6 +20,30 @@ use super::{
 on_series! {
     harmful_sql_is_refused_or_repaired: Mysql80 Mysql84;
     account_statement_that_locks_out_the_replicas_ends_in_a_restart: Mysql80 Mysql84 Mysql97;
+    reset_is_noticed_although_its_gtids_are_reused_at_once: Mysql84;
+}
+
+async fn reset_is_noticed_although_its_gtids_are_reused_at_once(series: Series) {
+    let mut pod = Pod::start(series, 1, &Authority::new(), &config(&[]));
+    pod.reaches(Phase::Waiting).await;
+    pod.request(BOOTSTRAP, &generated()).await;
+    pod.reaches(Phase::Running).await;
+    pod.sql("SET GLOBAL read_only = OFF; CREATE DATABASE app; CREATE TABLE app.t (a INT)").await;
+    // The manager looks every 2 s.
+    let two_rounds = || tokio::time::sleep(Duration::from_secs(5));
+    let is_reserved = "SELECT GTID_SUBSET(CONCAT(@@server_uuid, ':100-100000'), @@gtid_purged)";
+    two_rounds().await;
+    pod.sql("FLUSH BINARY LOGS").await;
+    let active = pod.sql("SHOW BINARY LOG STATUS").await;
+    pod.sql(&format!("PURGE BINARY LOGS TO '{}'", active.split(' ').next().unwrap())).await;
+    two_rounds().await;
+    assert_eq!(pod.sql(is_reserved).await, "0", "a purge must not count");
+
+    pod.process.signal(Signal::Stop).unwrap();
+    pod.sql(&format!("RESET BINARY LOGS AND GTIDS; {}", "INSERT INTO app.t VALUES (1);".repeat(20))).await;
+    pod.process.signal(Signal::Continue).unwrap();
+    pod.reports("the reset", |report| report.notices.iter().any(|it| it.message.contains("were reset"))).await;
+    assert_eq!(pod.sql(is_reserved).await, "1", "replicas and standbys must see a gap");
 }
 
 async fn account_statement_that_locks_out_the_replicas_ends_in_a_restart(series: Series) {

@@ -19,8 +19,14 @@ pub(super) async fn find_break(primary: &mut Primary, log: &mut Log) -> Result<O
     {
         return Ok(Some("it has returned to an earlier state, or its binary logs were reset"));
     }
-    if primary.checked.as_ref() == Some(&purged) {
-        return Ok(None);
+    let state = primary.log_state().await?;
+    match primary.checked.take() {
+        Some(checked) if checked == state => {
+            primary.checked = Some(state);
+            return Ok(None);
+        }
+        Some(checked) if !purged.contains(&checked.purged) => return Ok(Some("its binary logs were reset")),
+        _ => {}
     }
     let known = log.checkpoint.witness.clone().filter(|it| executed.has(&it.source, it.number));
     if let Some(witness) = known.as_ref().filter(|it| purged.has(&it.source, it.number)) {
@@ -45,7 +51,7 @@ pub(super) async fn find_break(primary: &mut Primary, log: &mut Log) -> Result<O
         }
         log.checkpoint.witness = Some(found);
     }
-    primary.checked = Some(purged);
+    primary.checked = Some(state);
     Ok(None)
 }
 

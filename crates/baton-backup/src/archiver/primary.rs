@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use baton_core::instances::settings::Config;
+use baton_core::{instances::settings::Config, model::gtid::GtidSet};
 use baton_mysql::{
     binlog::{
         follow::{Position, Source},
         transactions::Transaction,
     },
-    dialect::instance::archive::{IDENTITY, log_status},
+    dialect::instance::archive::{IDENTITY, RESETS, log_status},
     unlogged::Rows,
 };
 use tokio::time::sleep;
@@ -42,8 +42,15 @@ pub(super) struct Primary {
     pub(super) shutdown: Shutdown,
     /// The state of a cluster with `spec.standby`.
     pub(super) signal: Option<Signal>,
-    /// Value of `gtid_purged` when this session last found that the primary continues the archive.
-    pub(super) checked: Option<baton_core::model::gtid::GtidSet>,
+    /// The state in which this session last found that the primary continues the archive.
+    pub(super) checked: Option<LogState>,
+}
+
+/// Values of which at least one changes when a running server deletes binary logs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct LogState {
+    pub(super) purged: GtidSet,
+    resets: Vec<String>,
 }
 
 impl Primary {
@@ -79,6 +86,19 @@ impl Primary {
 
     pub(super) async fn rows(&mut self, text: &str) -> Result<Vec<Vec<String>>> {
         self.session.rows(text).await.map_err(|error| self.server.failed(&error))
+    }
+
+    /// Returns the last `gtid_purged`, with the current numbers of `RESET` statements. The number of ended ones covers a
+    /// statement that was still waiting for its lock during the last check.
+    pub(super) async fn log_state(&mut self) -> Result<LogState> {
+        let mut resets = Vec::new();
+        for query in RESETS {
+            match self.session.rows(query).await {
+                Err(error) if error.lacks_privilege() => {}
+                rows => resets.extend(rows.map_err(|error| self.server.failed(&error))?.concat()),
+            }
+        }
+        Ok(LogState { purged: self.seen.purged.clone(), resets })
     }
 
     pub(super) async fn read_signal(&mut self) -> Result<Option<Signal>> {

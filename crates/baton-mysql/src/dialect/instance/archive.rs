@@ -11,6 +11,13 @@ pub const IDENTITY: &str = "SELECT @@global.server_uuid, EXISTS (SELECT 1 FROM i
 pub const LIBRARIES: &str = "SELECT DISTINCT PLUGIN_LIBRARY FROM information_schema.PLUGINS WHERE PLUGIN_LIBRARY IS NOT NULL \
     AND PLUGIN_STATUS = 'ACTIVE' AND PLUGIN_TYPE IN ('AUTHENTICATION', 'FTPARSER') ORDER BY 1";
 
+/// Selects the numbers of `RESET` statements that have begun and that have ended since the server's start.
+pub const RESETS: [&str; 2] = [
+    "SHOW GLOBAL STATUS WHERE Variable_name = 'Com_reset'",
+    "SELECT COUNT_STAR FROM performance_schema.events_statements_summary_global_by_event_name \
+     WHERE EVENT_NAME = 'statement/sql/reset'",
+];
+
 /// Signals to the instance manager that an archiver follows this server.
 pub const SET_FOLLOWING: &str = "SET @baton_archiver = 'following'";
 /// Signals to the instance manager that the archive has every transaction of this fenced server.

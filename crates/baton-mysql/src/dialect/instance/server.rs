@@ -21,6 +21,9 @@ pub const HAS_REPLICAS: &str = "SELECT EXISTS (SELECT 1 FROM performance_schema.
 /// Selects whether the server is a writable primary, and its GTIDs.
 pub const GTID_STATE: &str = "SELECT NOT @@global.read_only, @@global.server_uuid, @@global.gtid_executed";
 
+/// Selects the transactions that the server has, but its binary logs lack.
+pub const PURGED: &str = "SELECT @@global.gtid_purged";
+
 /// Selects whether commits wait for more semi-sync replicas than are connected.
 pub const COMMITS_HANG: &str = "SELECT SUM(IF(VARIABLE_NAME LIKE '%sessions', VARIABLE_VALUE > 0, \
     VARIABLE_VALUE < @@global.rpl_semi_sync_source_wait_for_replica_count)) = 2 FROM performance_schema.global_status \
@@ -93,4 +96,9 @@ pub fn purge_to(first_kept: &str) -> String {
 pub fn mark_purged(gtids: &str) -> String {
     let used = "CONCAT_WS(',', @@global.gtid_executed, REGEXP_REPLACE(@@global.gtid_owned, '#[0-9]+', ''))";
     format!("SET GLOBAL gtid_purged = CONCAT('+', GTID_SUBTRACT({}, {used}))", quote(gtids))
+}
+
+/// Builds the query for whether the server knows a time zone.
+pub fn knows_time_zone(name: &str) -> String {
+    format!("SELECT CONVERT_TZ('2020-01-01', '+00:00', {}) IS NOT NULL", quote(name))
 }
