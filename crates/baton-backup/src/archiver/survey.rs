@@ -100,8 +100,8 @@ impl Survey<'_> {
         }
     }
 
-    /// Applies retention if `prunes`, and publishes the summary. Returns the time of the newest backup if the archive
-    /// ends before it.
+    /// Applies retention if `prunes`, and publishes the summary. Returns the time that the archive must pass before the
+    /// summary can change: that of the newest backup if the archive ends before it, or the present if it has no end.
     async fn report(
         &mut self,
         mut catalog: Catalog,
@@ -134,7 +134,10 @@ impl Survey<'_> {
             state.report.sealed = catalog.checkpoint.sealed;
         }
         let newest = catalog.backups.last().map(|entry| entry.manifest.time);
-        let unpassed = newest.filter(|time| catalog.end().is_none_or(|end| end.until < *time));
+        let unpassed = match catalog.end() {
+            Some(end) => newest.filter(|time| end.until < *time),
+            None => Some(Timestamp::now()),
+        };
         self.outline = self.outline.is_some().then_some(catalog);
         Ok(unpassed)
     }
