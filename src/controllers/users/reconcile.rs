@@ -205,7 +205,7 @@ async fn finalize<K: Managed>(stored: &Stored<K>, key: &ClusterKey, context: &Co
     let (object, peers) = (&stored.object, context.peers(&stored.object));
     let Some(origin) = object.origin() else { return Ok(()) };
     let own = Peer::of(object);
-    let is_duplicate = older(&own, &peers).is_some();
+    let is_duplicate = stays_with_older(&own, &peers);
     let passed = match heir(&own.sql_name, &peers).filter(|_| !is_duplicate) {
         Some(heir) => pass_on(stored, origin, &key.namespace, &heir.name).await?,
         None => false,
@@ -243,6 +243,12 @@ async fn pass_on<K: Managed>(stored: &Stored<K>, origin: Origin, namespace: &str
 fn older<'a>(own: &Peer, peers: &'a [Peer]) -> Option<&'a Peer> {
     let rivals = peers.iter().filter(|peer| peer.sql_name == own.sql_name && peer.rank() < own.rank());
     rivals.min_by_key(|peer| peer.rank())
+}
+
+/// Checks whether an older object keeps the account or database of `own`. One that is being deleted does not: it may
+/// have passed the account to `own`.
+fn stays_with_older(own: &Peer, peers: &[Peer]) -> bool {
+    peers.iter().any(|peer| peer.sql_name == own.sql_name && peer.rank() < own.rank() && !peer.deleted)
 }
 
 /// Returns the object that takes over the account or database `sql_name` when its present object is deleted.
@@ -291,5 +297,12 @@ mod tests {
         let peers = [peer("other-host", "localhost", 0), deleted, peer("newer", "%", 3), peer("older", "%", 2)];
         assert_eq!(name_of(heir("app@%", &peers)), Some("older"));
         assert_eq!(name_of(heir("app@%", &peers[..2])), None);
+    }
+
+    #[test]
+    fn account_is_not_left_to_an_object_that_is_being_deleted() {
+        let (first, second) = (peer("first", "%", 1), Peer { deleted: true, ..peer("second", "%", 2) });
+        assert!(stays_with_older(&second, std::slice::from_ref(&first)));
+        assert!(!stays_with_older(&second, &[Peer { deleted: true, ..first }]));
     }
 }
