@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 
 use baton_api::v1alpha1::{
     MysqlCluster,
-    mysql_cluster::{AnalysisStatus, TlsMode, instances::names::UP_TO_DATE, proxy::PROXY_READY},
+    mysql_cluster::{
+        AnalysisStatus, TlsMode, instances::names::UP_TO_DATE, proxy::PROXY_READY, standby::STANDBY_READY,
+    },
 };
 use baton_client::render::{cluster::condition, instances, pods::PodNames, times};
 use baton_core::{diagnose::analysis::Code, model::network::Network, report::reason::Reason};
@@ -111,12 +113,14 @@ fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
 }
 
 /// Returns the `FailoverReady` and `Durable` conditions that are not `True`, `Replicating` if a replica is broken, and
-/// `UpToDate` if the rollout is blocked.
+/// `UpToDate` if the rollout is blocked. On a standby, `StandbyReady` takes the place of the first two.
 fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
     // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
     // reports that it is off.
     let conditions = CHECKED_CONDITIONS.into_iter().filter_map(move |kind| condition(cluster, kind));
-    let conditions = conditions.filter(|failed| failed.status != "True" && !Reason::Asynchronous.is(&failed.reason));
+    let applies = |it: &Condition| !Reason::Asynchronous.is(&it.reason) && it.reason != "Standby";
+    let conditions = conditions.filter(move |failed| failed.status != "True" && applies(failed));
+    let conditions = conditions.chain(condition(cluster, STANDBY_READY).filter(|it| it.status == "False"));
     let conditions =
         conditions.chain(condition(cluster, "Replicating").filter(|it| Reason::NotReplicating.is(&it.reason)));
     let conditions = conditions.chain(condition(cluster, "SpecWarning").filter(|it| is_about_hooks(it)));
@@ -216,6 +220,23 @@ mod tests {
         set(&mut blocked, "FailoverReady", "False", "NoCandidate", "no replica can become the primary");
         let (text, _) = examine(&cluster(blocked), &PodNames::default(), now());
         assert_eq!(text, "shop:\n  FailoverReady is False (NoCandidate):\n    no replica can become the primary\n");
+    }
+
+    #[test]
+    fn standby_passes_while_it_follows() {
+        let examined = |status: &str, reason: &str| {
+            let mut object = healthy();
+            for kind in CHECKED_CONDITIONS {
+                set(&mut object, kind, "Unknown", "Standby", "the cluster is a standby");
+            }
+            let ready = json!({ "type": STANDBY_READY, "status": status, "reason": reason, "message": "why",
+                "lastTransitionTime": "2026-01-01T00:00:00Z" });
+            object["status"]["conditions"].as_array_mut().unwrap().push(ready);
+            examine(&cluster(object), &PodNames::default(), now())
+        };
+        assert!(examined("True", "Following").1);
+        let (text, passed) = examined("False", "Lagging");
+        assert!(!passed && text.starts_with("shop:\n  StandbyReady is False (Lagging):"), "{text}");
     }
 
     #[test]
