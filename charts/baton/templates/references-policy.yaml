@@ -69,7 +69,11 @@ spec:
         {{- range list "credentials" "tls" "podSelector" "port" "discovery" "queries" "promotion.?lagQuery" "failover.?export" "backup" "standby.?repository" "standby.?server" }}
         variables.new.?{{ . }} != variables.old.?{{ . }} ||
         {{- end }}
-        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
+        {{- range list "host" "port" "secretName" "tlsName" "allowPlaintext" }}
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?{{ . }} != variables.old[?'import'].?{{ . }} ||
+        {{- end }}
+        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o,
+          o.host == s.host && o.?port == s.?port && (!s.?replicationAddress.hasValue() || o.?replicationAddress == s.?replicationAddress)))
     - name: export
       expression: >-
         variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})

@@ -213,36 +213,115 @@ fn references_of_pods(name: &str) -> Vec<(&'static str, Value)> {
     all
 }
 
-/// Collects the paths of the fields in a schema whose names suggest that they name an object.
-fn naming_fields(schema: &Value, path: &str, found: &mut BTreeSet<String>) {
-    if schema["type"] == "string" && (path.ends_with("Name") || path.ends_with("Ref.name")) {
-        found.insert(path.to_owned());
+/// Returns, for each field with an address, the spec of a cluster that has `host` there. The user `limited` lacks access
+/// to a Secret that goes to this address, or that opens the data to it.
+fn destinations(host: &str) -> Vec<Value> {
+    let (url, address) = (format!("https://{host}"), format!("{host}:53"));
+    let dns = json!({ "server": address, "zone": "example", "name": "a.example", "tsigSecretName": "other" });
+    let proxysql = json!({ "address": address, "secretName": "other", "writerHostgroup": 1 });
+    let bucket = json!({ "bucket": "bucket", "secretName": "other" });
+    let at_url = |store: &Value| merged(store.clone(), json!({ "endpoint": url }));
+    let of_servers = [
+        json!({ "servers": [{ "host": host }] }),
+        json!({ "servers": [{ "host": "db-1.invalid", "replicationAddress": address }] }),
+        json!({ "routing": { "dns": dns } }),
+        json!({ "routing": { "consul": { "url": url, "secretName": "other" } } }),
+        json!({ "routing": { "proxies": [{ "name": "p", "proxysql": proxysql }] } }),
+        json!({ "failover": { "export": { "s3": at_url(&bucket) } } }),
+        json!({ "hooks": [hook("http", json!({ "url": url, "secretName": "other" }))] }),
+        json!({ "hooks": [hook("dns", json!({ "rfc2136": dns }))] }),
+    ];
+    let server = json!({ "host": host, "secretName": "own" });
+    let mut of_instances =
+        vec![json!({ "import": server }), json!({ "standby": { "role": "Standby", "server": server } })];
+    for store in [
+        json!({ "s3": at_url(&bucket) }),
+        json!({ "gcs": at_url(&bucket) }),
+        json!({ "azure": at_url(&json!({ "account": "account", "container": "container", "secretName": "other" })) }),
+        json!({ "s3": bucket, "proxyUrl": format!("http://{host}") }),
+    ] {
+        let standby = json!({ "standby": { "role": "Standby", "repository": store } });
+        of_instances.extend([json!({ "backup": store }), json!({ "restore": store }), standby]);
     }
-    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
-        naming_fields(field, &format!("{path}.{name}"), found);
-    }
-    ["items", "additionalProperties"]
-        .iter()
-        .filter_map(|key| schema.get(key))
-        .for_each(|it| naming_fields(it, path, found));
+    let instances = json!({ "image": "i", "storage": { "size": "1Gi" } });
+    let instances = json!({ "instances": instances, "tls": { "caSecretName": "other" } });
+    let of_instances = of_instances.into_iter().map(|part| json!({ "spec": merged(instances.clone(), part) }));
+    of_servers.into_iter().map(|part| cluster("other", part)).chain(of_instances).collect()
 }
 
-/// Collects the paths at which `value` has the text `other`.
-fn paths_of_other(value: &Value, path: &str, found: &mut BTreeSet<String>) {
-    found.extend((value == "other").then(|| path.to_owned()));
-    value.as_array().into_iter().flatten().for_each(|item| paths_of_other(item, path, found));
+/// Returns the paths of the string fields in the specs of all kinds.
+fn string_fields() -> BTreeSet<String> {
+    fn collect(schema: &Value, path: &str, found: &mut BTreeSet<String>) {
+        found.extend((schema["type"] == "string").then(|| path.to_owned()));
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            collect(field, &format!("{path}.{name}"), found);
+        }
+        ["items", "additionalProperties"]
+            .iter()
+            .filter_map(|key| schema.get(key))
+            .for_each(|it| collect(it, path, found));
+    }
+    let mut found = BTreeSet::new();
+    for crd in baton::api::crds::definitions().unwrap() {
+        let schema = json!(crd.spec.versions[0].schema);
+        collect(&schema["openAPIV3Schema"]["properties"]["spec"], &crd.spec.names.kind, &mut found);
+    }
+    found
+}
+
+/// Collects the paths at which `value` has a string that contains `text`.
+fn paths_of(text: &str, value: &Value, path: &str, found: &mut BTreeSet<String>) {
+    found.extend(value.as_str().filter(|it| it.contains(text)).map(|_| path.to_owned()));
+    value.as_array().into_iter().flatten().for_each(|item| paths_of(text, item, path, found));
     for (name, field) in value.as_object().into_iter().flatten() {
-        paths_of_other(field, &format!("{path}.{name}"), found);
+        paths_of(text, field, &format!("{path}.{name}"), found);
+    }
+}
+
+#[test]
+fn every_address_in_the_crds_is_tested_against_the_policies() {
+    let is_address = |path: &String| {
+        let ends_with =
+            |end| ["", "s", "es"].iter().any(|plural| path.to_lowercase().ends_with(&format!("{end}{plural}")));
+        ["host", "url", "uri", "address", "endpoint", "server"].into_iter().any(ends_with)
+    };
+    // These select one of the cluster's servers or an account, or get no credentials.
+    let harmless = [
+        "MysqlCluster.discovery.addresses",
+        "MysqlCluster.maintenance.servers",
+        "MysqlCluster.promotion.rules.match.host",
+        "MysqlCluster.routing.proxies.haproxy.",
+        "MysqlFailover.",
+        "MysqlOperation.server",
+        "MysqlRegistration.",
+        "MysqlUser.host",
+    ];
+    let mut declared = string_fields();
+    declared.retain(|path| is_address(path) && !harmless.iter().any(|start| path.starts_with(start)));
+    // Any change of a fleet's source makes all its references new.
+    let mut tested: BTreeSet<_> =
+        ["MysqlFleet.source.http.url", "MysqlFleet.source.seeds.host"].map(str::to_owned).into();
+    for object in destinations("mine.invalid") {
+        paths_of("mine.invalid", &object["spec"], CLUSTER, &mut tested);
+    }
+    assert_eq!(declared, tested);
+}
+
+#[tokio::test]
+async fn changed_address_needs_access_to_the_secrets_that_it_exposes() {
+    let chart = Installation::new("address").await;
+    for (before, after) in destinations("theirs.invalid").into_iter().zip(destinations("mine.invalid")) {
+        chart.send("owner", CLUSTER, &before, false).await.unwrap();
+        chart.accepts("limited", CLUSTER, &merged(before, json!({ "spec": { "paused": true } }))).await;
+        chart.refuses("limited", CLUSTER, &after, "secrets/other").await;
+        run("kubectl", &["--namespace", &chart.namespace, "delete", "mysqlcluster", "shop"]).unwrap();
     }
 }
 
 #[test]
 fn every_reference_in_the_crds_is_tested_against_the_policies() {
-    let mut declared = BTreeSet::new();
-    for crd in baton::api::crds::definitions().unwrap() {
-        let schema = json!(crd.spec.versions[0].schema);
-        naming_fields(&schema["openAPIV3Schema"]["properties"]["spec"], &crd.spec.names.kind, &mut declared);
-    }
+    let mut declared = string_fields();
+    declared.retain(|path| path.ends_with("Name") || path.ends_with("Ref.name"));
     // Baton's own clusters, StorageClasses, parts of a hook's pod, and names in certificates.
     let no_access = [".clusterName", ".className", ".containerName", ".volumeName", ".tlsName"];
     declared.retain(|path| !no_access.iter().any(|end| path.ends_with(end)));
@@ -255,7 +334,7 @@ fn every_reference_in_the_crds_is_tested_against_the_policies() {
     ];
     let mut tested: BTreeSet<_> = others.map(str::to_owned).into();
     for (_, part) in references("other").into_iter().chain(references_of_pods("other")) {
-        paths_of_other(&part, CLUSTER, &mut tested);
+        paths_of("other", &part, CLUSTER, &mut tested);
     }
     assert_eq!(declared, tested);
 }
