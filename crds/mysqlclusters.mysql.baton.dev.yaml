@@ -1352,6 +1352,11 @@ spec:
                   allowPlaintext:
                     description: "If true, the connections need not use TLS. Default: false."
                     type: boolean
+                  dryRun:
+                    description: |-
+                      If true, Baton checks the source and tries all its definitions, accounts and grants, but reads no row. The result is
+                      in the condition StandbyReady and in status.standby.findings. No effect after the copy. Default: false.
+                    type: boolean
                   host:
                     description: Host name or IP address, which the instances must be able to reach.
                     maxLength: 253
@@ -1420,6 +1425,11 @@ spec:
                     maximum: 64.0
                     minimum: 1.0
                     type: integer
+                  writersStopped:
+                    description: |-
+                      If true, you declare that no client writes to the source or to a server that it replicates from. promote then does
+                      not need read_only, and ignores the sessions of privileged accounts. All other checks stay. Default: false.
+                    type: boolean
                 required:
                 - host
                 - secretName
@@ -3889,6 +3899,13 @@ spec:
                     description: Number of instances that exist.
                     minimum: 0.0
                     type: integer
+                  inheritedOptions:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      MySQL options that came with the data, from an import, a backup or a clone. spec.instances.config overrides those
+                      that can be changed.
+                    type: object
                   lastNumber:
                     description: Highest number that an instance has had. Numbers are not reused.
                     minimum: 0.0
@@ -4139,6 +4156,13 @@ spec:
                       GTID set with which the previous primary side ended. The holder must have
                       exactly this set to become writable.
                     type: string
+                  findings:
+                    description: |-
+                      Results of the check of an import: the size and expected duration of the copy, and each way in which the cluster
+                      differs from the source. At most 64. Obstacles are in the condition StandbyReady.
+                    items:
+                      type: string
+                    type: array
                   head:
                     description: >-
                       The instance that receives from the source. The other instances replicate from

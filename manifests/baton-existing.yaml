@@ -1968,6 +1968,11 @@ spec:
                   allowPlaintext:
                     description: "If true, the connections need not use TLS. Default: false."
                     type: boolean
+                  dryRun:
+                    description: |-
+                      If true, Baton checks the source and tries all its definitions, accounts and grants, but reads no row. The result is
+                      in the condition StandbyReady and in status.standby.findings. No effect after the copy. Default: false.
+                    type: boolean
                   host:
                     description: Host name or IP address, which the instances must be able to reach.
                     maxLength: 253
@@ -2036,6 +2041,11 @@ spec:
                     maximum: 64.0
                     minimum: 1.0
                     type: integer
+                  writersStopped:
+                    description: |-
+                      If true, you declare that no client writes to the source or to a server that it replicates from. promote then does
+                      not need read_only, and ignores the sessions of privileged accounts. All other checks stay. Default: false.
+                    type: boolean
                 required:
                 - host
                 - secretName
@@ -4505,6 +4515,13 @@ spec:
                     description: Number of instances that exist.
                     minimum: 0.0
                     type: integer
+                  inheritedOptions:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      MySQL options that came with the data, from an import, a backup or a clone. spec.instances.config overrides those
+                      that can be changed.
+                    type: object
                   lastNumber:
                     description: Highest number that an instance has had. Numbers are not reused.
                     minimum: 0.0
@@ -4755,6 +4772,13 @@ spec:
                       GTID set with which the previous primary side ended. The holder must have
                       exactly this set to become writable.
                     type: string
+                  findings:
+                    description: |-
+                      Results of the check of an import: the size and expected duration of the copy, and each way in which the cluster
+                      differs from the source. At most 64. Obstacles are in the condition StandbyReady.
+                    items:
+                      type: string
+                    type: array
                   head:
                     description: >-
                       The instance that receives from the source. The other instances replicate from
@@ -8083,7 +8107,13 @@ spec:
         variables.new.?backup != variables.old.?backup ||
         variables.new.?standby.?repository != variables.old.?standby.?repository ||
         variables.new.?standby.?server != variables.old.?standby.?server ||
-        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?host != variables.old[?'import'].?host ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?port != variables.old[?'import'].?port ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?secretName != variables.old[?'import'].?secretName ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?tlsName != variables.old[?'import'].?tlsName ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?allowPlaintext != variables.old[?'import'].?allowPlaintext ||
+        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o,
+          o.host == s.host && o.?port == s.?port && (!s.?replicationAddress.hasValue() || o.?replicationAddress == s.?replicationAddress)))
     - name: export
       expression: >-
         variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})

@@ -1308,7 +1308,13 @@ spec:
         variables.new.?backup != variables.old.?backup ||
         variables.new.?standby.?repository != variables.old.?standby.?repository ||
         variables.new.?standby.?server != variables.old.?standby.?server ||
-        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o, o.host == s.host && o.?port == s.?port))
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?host != variables.old[?'import'].?host ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?port != variables.old[?'import'].?port ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?secretName != variables.old[?'import'].?secretName ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?tlsName != variables.old[?'import'].?tlsName ||
+        variables.new[?'import'].hasValue() && variables.new[?'import'].?allowPlaintext != variables.old[?'import'].?allowPlaintext ||
+        variables.new.?servers.orValue([]).exists(s, !variables.old.?servers.orValue([]).exists(o,
+          o.host == s.host && o.?port == s.?port && (!s.?replicationAddress.hasValue() || o.?replicationAddress == s.?replicationAddress)))
     - name: export
       expression: >-
         variables.new.?failover.?export == variables.old.?failover.?export ? dyn({}) : variables.new.?failover.?export.orValue({})

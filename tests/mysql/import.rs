@@ -1,11 +1,15 @@
 //! Tests the library of the live import with real servers. The source's account has only the privileges of an RDS
 //! administrator.
 
+mod behavior;
 mod benchmark;
 mod comparison;
 mod faults;
 mod lab;
+mod manager;
 mod obstacles;
+mod promotion;
+mod providers;
 mod series;
 mod values;
 
@@ -25,7 +29,7 @@ async fn copy_is_exact_and_replication_continues_it(from: Series, to: Series) {
     let lab = Lab::start(from, to).await;
     values::create(&lab).await;
     lab.fill("app.large", 5000).await;
-    let writers = Writers::start(&lab, 4, Duration::from_millis(2)).await;
+    let writers = Writers::start(&lab.source, 4, Duration::from_millis(2)).await;
 
     let reports = Mutex::new(Vec::new());
     let copied = lab.copy(|progress| reports.lock().unwrap().push(progress)).await.unwrap();

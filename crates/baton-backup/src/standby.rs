@@ -74,6 +74,10 @@ pub struct Import {
     pub compares_for_promotion: bool,
     /// Whether a promotion need not wait for the source.
     pub accepts_loss: bool,
+    /// Whether the user has declared that nothing writes to the source or to a server above it.
+    pub writers_stopped: bool,
+    /// Whether to stop before the first row.
+    pub dry_run: bool,
 }
 
 /// Identifies a scheduled event in [`Side::events`]. The head of an archive is not encrypted, so it has no names.

@@ -9,7 +9,8 @@ use crate::text::{find_unquoted, replace, split_list, split_unquoted, unquote};
 
 /// Prefixes of the user names that belong to Baton, MySQL or a provider.
 const RESERVED_PREFIXES: [&str; 6] = ["baton", "mysql.", "cloudsql", "rdsrepladmin", "rdsproxyadmin", "AWS_"];
-const RESERVED_USERS: [&str; 5] = ["rdsadmin", "rdswriteforwarduser", "azure_superuser", "azure_sys", "cloudiamgroup"];
+const RESERVED_USERS: [&str; 6] =
+    ["rdsadmin", "rdswriteforwarduser", "azure_superuser", "azure_sys", "cloudiamgroup", "percona.telemetry"];
 /// The role that holds the privileges of a customer's accounts on Cloud SQL. It is copied, as `rds_superuser_role` is.
 const CLOUD_SQL_ROLE: &str = "cloudsqlsuperuser";
 
@@ -47,6 +48,16 @@ impl AccountName {
         self.user == "root" && self.host == "localhost"
     }
 
+    /// Checks whether only clients on the server's own machine match the account.
+    pub(crate) fn is_local(&self) -> bool {
+        ["localhost", "127.0.0.1", "::1"].contains(&self.host.as_str())
+    }
+
+    /// Checks whether the host is a DNS name or a pattern for one.
+    pub(crate) fn has_host_name(&self) -> bool {
+        !self.is_local() && !self.host.contains(':') && self.host.chars().any(|c| c.is_ascii_alphabetic())
+    }
+
     pub(crate) fn is_copied(&self) -> bool {
         let user = self.user.as_str();
         let reserved = RESERVED_USERS.contains(&user) || RESERVED_PREFIXES.iter().any(|it| user.starts_with(it));
@@ -60,6 +71,8 @@ pub(crate) struct Account {
     pub(crate) name: AccountName,
     pub(crate) plugin: String,
     pub(crate) locked: bool,
+    /// Whether the account has neither a password nor a required certificate.
+    pub(crate) needs_no_secret: bool,
     pub(crate) has_secondary_password: bool,
     /// Output of `SHOW CREATE USER`, with the password hash.
     pub(crate) definition: Vec<u8>,
@@ -83,6 +96,11 @@ impl Account {
             NATIVE_PASSWORD => target.series() < (8, 4) || target.series() == (8, 4) && !self.locked,
             _ => false,
         }
+    }
+
+    /// Checks whether a client on another machine can log in with the user name alone.
+    pub(crate) fn is_open_to_all(&self) -> bool {
+        self.needs_no_secret && !self.locked && !self.name.is_local()
     }
 
     /// Returns the definition without its default roles, which may not exist yet.
@@ -179,6 +197,7 @@ mod tests {
         let copied = |name: &&str| AccountName::of_definer(name).is_copied();
         assert!(["root@%", "rds_superuser_role@%", "mysqluser@%", "a@b@localhost"].iter().all(copied));
         assert!(!["root@localhost", "rdsadmin@localhost", "mysql.sys@localhost", "baton_x@%"].iter().any(copied));
+        assert!(!copied(&"percona.telemetry@localhost"), "a new Percona Server has it too");
     }
 
     #[test]

@@ -11,8 +11,28 @@ use crate::{
     text::{find_unquoted, replace},
 };
 
+/// The SQL modes of MySQL 5.7 that later versions reject. A combination mode is stored together with its parts.
+const REMOVED_MODES: [&str; 11] = [
+    "DB2",
+    "MAXDB",
+    "MSSQL",
+    "MYSQL323",
+    "MYSQL40",
+    "NO_AUTO_CREATE_USER",
+    "NO_FIELD_OPTIONS",
+    "NO_KEY_OPTIONS",
+    "NO_TABLE_OPTIONS",
+    "ORACLE",
+    "POSTGRESQL",
+];
+
+/// Removes the SQL modes that the target lacks.
+pub(crate) fn portable_sql_mode(modes: &str) -> String {
+    Vec::from_iter(modes.split(',').filter(|mode| !REMOVED_MODES.contains(mode))).join(",")
+}
+
 /// Name of a table, or of another object in a database.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct TableName {
     /// Name of the database.
     pub database: String,
@@ -38,17 +58,20 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
+    /// Returns the tables by name, each with the part of its definition that only DDL changes.
+    pub(crate) fn table_definitions(&self) -> Vec<(TableName, Vec<u8>)> {
+        let mut all = Vec::from_iter(self.tables.iter().map(|it| (it.name.clone(), it.stable_definition())));
+        all.sort();
+        all
+    }
+
     /// Names something that has another definition in `later`.
     pub(crate) fn first_change(&self, later: &Self) -> Option<String> {
         fn changed<'a, T: PartialEq>(before: &'a [T], after: &'a [T]) -> Option<&'a T> {
             let at = before.iter().zip(after).take_while(|(before, after)| before == after).count();
             if before.len() > after.len() { before.get(at) } else { after.get(at) }
         }
-        let tables = |catalog: &Self| {
-            let mut all = Vec::from_iter(catalog.tables.iter().map(|it| (it.name.clone(), it.stable_definition())));
-            all.sort();
-            all
-        };
+        let tables = Self::table_definitions;
         None.or_else(|| changed(&self.databases, &later.databases).map(|it| format!("database {}", it.name)))
             .or_else(|| changed(&tables(self), &tables(later)).map(|(name, _)| format!("table {name}")))
             .or_else(|| changed(&self.objects, &later.objects).map(ToString::to_string))
@@ -76,6 +99,8 @@ pub(crate) struct Table {
     pub(crate) rows: u64,
     pub(crate) data_bytes: u64,
     pub(crate) index_bytes: u64,
+    /// The columns that have a histogram, each with its number of buckets.
+    pub(crate) histograms: Vec<(String, u64)>,
 }
 
 impl Table {

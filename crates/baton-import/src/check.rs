@@ -1,13 +1,22 @@
 //! Finds everything that keeps a source from being imported. This file reads the facts, and its modules evaluate them.
 
 mod contents;
+mod forecast;
 mod server;
+mod variables;
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    fmt,
+    hash::{DefaultHasher, Hash, Hasher},
+};
 
 use baton_core::{instances::settings::Config, model::version::Version};
 use serde::{Deserialize, Serialize};
 
+pub use self::{
+    forecast::forecast,
+    variables::{Variables, is_inheritable},
+};
 use crate::{
     accounts::Account,
     catalog::{Catalog, TableName, read},
@@ -89,11 +98,19 @@ pub struct Checked {
     pub settings: Config,
     /// Size of the selected tables and their indexes according to the source's statistics, in bytes.
     pub estimated_bytes: u64,
+    /// Hash of the definitions, the accounts and the retention of the binary logs. It is valid only within one process.
+    #[serde(skip)]
+    pub digest: u64,
+    #[serde(skip)]
+    tables: usize,
+    #[serde(skip)]
+    variables: Variables,
 }
 
 impl Checked {
     fn new(version: Version) -> Self {
-        Self { version, obstacles: Vec::new(), warnings: Vec::new(), settings: Config::new(), estimated_bytes: 0 }
+        let (obstacles, warnings, settings, estimated_bytes, digest, tables, variables) = Default::default();
+        Self { version, obstacles, warnings, settings, estimated_bytes, digest, tables, variables }
     }
 
     fn block(&mut self, topic: Topic, problem: impl Into<String>, fix: impl Into<String>) {
@@ -121,7 +138,7 @@ impl Checked {
 /// The configuration of the source, as far as the account may read it.
 #[derive(Debug, Clone, Default)]
 struct Facts {
-    variables: BTreeMap<String, String>,
+    variables: Variables,
     own_grants: Vec<String>,
     password_len: usize,
     databases: Vec<String>,
@@ -159,15 +176,29 @@ pub async fn check(source: &Source, target: Version, selection: &Selection) -> R
         let facts = Facts { password_len, ..facts(&mut connection, selection).await? };
         server::evaluate(&mut checked, &facts, target, selection);
         match visible_catalog(&mut connection, selection).await {
-            Ok(catalog) => contents::evaluate(&mut checked, &facts, &catalog, target, selection),
+            Ok(catalog) => {
+                contents::evaluate(&mut checked, &facts, &catalog, target, selection);
+                (checked.tables, checked.digest) = (catalog.tables.len(), digest(&facts, &catalog));
+            }
             Err(error) if error.kind == ErrorKind::Obstacle => {
                 checked.block(Topic::Account, error.message, "tables and stored programs are checked after that");
             }
             Err(error) => return Err(error),
         }
+        checked.variables = facts.variables;
     }
     connection.close().await;
     Ok(checked)
+}
+
+fn digest(facts: &Facts, catalog: &Catalog) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    catalog.table_definitions().hash(&mut hasher);
+    catalog.objects.iter().for_each(|object| object.definition.hash(&mut hasher));
+    catalog.accounts.iter().for_each(|account| (&account.definition, &account.grants).hash(&mut hasher));
+    let retention = ["binlog_expire_logs_seconds", "expire_logs_days"].map(|name| facts.variable(name));
+    (retention, facts.rds_retention_hours).hash(&mut hasher);
+    hasher.finish()
 }
 
 /// Fails if DDL since [`check()`] has added a table that a snapshot does not cover.
@@ -181,12 +212,10 @@ async fn visible_catalog(connection: &mut Connection, selection: &Selection) -> 
     let mut attempt = 1;
     loop {
         let read = async {
-            let tables = read::tables(connection, selection).await?;
-            Ok::<_, Error>(Catalog {
-                tables,
-                objects: read::objects(connection, selection).await?,
-                ..Catalog::default()
-            })
+            let (tables, objects) =
+                (read::tables(connection, selection).await?, read::objects(connection, selection).await?);
+            let accounts = optional(read::accounts(connection).await)?.unwrap_or_default();
+            Ok::<_, Error>(Catalog { tables, objects, accounts, ..Catalog::default() })
         };
         match read.await {
             Err(error) if error.is(code::GONE) && attempt < READ_ATTEMPTS => attempt += 1,

@@ -1,6 +1,6 @@
 //! Connections to the source and to the local server, with a deadline on every operation.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 use baton_core::model::{
     gtid::GtidSet,
@@ -28,6 +28,8 @@ pub type Source = (ServerAddr, Options);
 
 /// Deadline of a statement that needs no I/O.
 pub(crate) const QUICK: Duration = Duration::from_secs(15);
+/// Longest stall of the link or the source that a snapshot outlasts. The statements in `sql` give the source the same limit.
+pub(crate) const STALL: Duration = Duration::from_secs(300);
 /// Deadline of a statement that reads the catalog, creates an object or moves one batch of rows.
 pub(crate) const SLOW: Duration = Duration::from_secs(600);
 /// Deadline of a statement that can scan a whole table.
@@ -86,6 +88,12 @@ pub(crate) struct Action<'a> {
     what: &'a str,
     limit: Duration,
     quote_server: bool,
+}
+
+impl fmt::Display for Action<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.what)
+    }
 }
 
 impl<'a> Action<'a> {

@@ -76,6 +76,24 @@ pub async fn copy(
     Box::pin(run(source, &Endpoint::Local(target), selection, workers, &Reporter::new(&progress))).await
 }
 
+/// Creates the accounts and definitions of `source` on `target`, as [`copy()`] would. It reads no row, and takes no lock
+/// on the source. Returns [`Copied::notes`].
+///
+/// # Errors
+/// The error names the statements that the target rejects. The target's data directory must be discarded in any case.
+pub async fn try_definitions(
+    source: &Source,
+    target: &Login,
+    selection: &Selection,
+    checked: &Checked,
+) -> Result<Vec<String>> {
+    let (mut local, mut remote) = (Endpoint::Local(target).connect().await?, Endpoint::source(source).connect().await?);
+    prepare_target(&mut local, checked).await?;
+    let catalog = read::catalog(&mut remote, selection, Scope::Everything).await?;
+    remote.close().await;
+    Box::pin(definitions::create_all(&mut local, &catalog, selection)).await
+}
+
 async fn run(
     source: &Source,
     target: &Endpoint<'_>,
@@ -92,15 +110,9 @@ async fn run(
         Snapshot::open(&Endpoint::source(source), selection, workers, Scope::Everything).await?;
     let releaser = guard.releaser();
     let work = async {
-        // Everything that can fail is created before the rows, unless it would act on them.
         reporter.update(|progress| progress.phase = Phase::Definitions);
         local.execute(Action::new("disable the redo log", SCAN), sql::target::DISABLE_REDO_LOG).await?;
-        let mut notes = accounts::create(&mut local, &catalog.accounts).await?;
-        definitions::create_tables(&mut local, &catalog, selection).await?;
-        definitions::create_routines(&mut local, &catalog).await?;
-        let mut grants = accounts::Grants::plan(&mut local, &catalog.accounts).await?;
-        definitions::create_views(&mut local, &catalog, &mut grants).await?;
-        notes.extend(grants.finish(&mut local).await?);
+        let notes = definitions::create_all(&mut local, &catalog, selection).await?;
         let queue = Queue::new(&catalog.tables, vec![releaser], reporter);
         let mut tasks = Vec::new();
         for reader in workers {
@@ -110,8 +122,10 @@ async fn run(
     };
     let notes = guard.protect(work).await?;
     let Progress { tables, rows, bytes, .. } = reporter.update(|progress| progress.phase = Phase::Finishing);
-    definitions::create_triggers_and_events(&mut local, &catalog).await?;
-    definitions::require_all_objects(&mut local, &catalog, selection).await?;
+    definitions::create_triggers(&mut local, &catalog).await?;
+    // MySQL computes statistics only some seconds after a change, and forgets that they are due when it stops.
+    let statements = Vec::from_iter(catalog.tables.iter().flat_map(sql::target::analyze));
+    local.batch(Action::new("compute the statistics", SCAN), &statements).await?;
     local.execute(Action::new("enable the redo log", SCAN), sql::target::ENABLE_REDO_LOG).await?;
     local.close().await;
     Ok(Copied { gtids, enabled_events: enabled_events(&catalog), tables, rows, bytes, blocked, notes })

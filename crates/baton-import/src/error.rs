@@ -66,6 +66,7 @@ impl Error {
             Some(code::DEFINITION_CHANGED) => {
                 (ErrorKind::SchemaChanged, "; DDL changed the table, so pause schema changes and try again")
             }
+            Some(code::LOCK_TIMEOUT | code::DEADLOCK) => (ErrorKind::Busy, ""),
             Some(1021 | 1114) => (ErrorKind::Statement, "; the disk is full, so provide more storage"),
             Some(number) if code::DENIED.contains(&number) => {
                 (ErrorKind::Obstacle, "; grant the account the missing privilege")

@@ -62,6 +62,16 @@ impl Selection {
         self.omitted().all(|name| name != database)
     }
 
+    /// Checks whether [`replication_filter`] ignores the changes of a table.
+    pub(crate) fn ignores(&self, database: &str, table: &str) -> bool {
+        let name = format!("{database}.{table}");
+        let matches = |pattern: &&str| {
+            let pattern = pattern.replace('\\', "");
+            pattern.strip_suffix('%').map_or(name == pattern, |start| name.starts_with(start))
+        };
+        self.excluded_databases.contains(database) || IGNORED.iter().any(matches)
+    }
+
     /// Checks whether the applier's `error` is for a statement that only concerns an excluded database. MySQL applies
     /// the patterns of [`replication_filter`] neither to routines and events, nor to the object of a grant.
     #[must_use]

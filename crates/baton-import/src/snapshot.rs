@@ -9,7 +9,10 @@ use baton_core::model::{gtid::GtidSet, version::Version};
 use baton_mysql::local::Login;
 use tokio::time::sleep;
 
-pub(crate) use self::guard::{Guard, Releaser};
+pub(crate) use self::{
+    guard::{Guard, Releaser},
+    position::lock_time_max,
+};
 use crate::{
     catalog::{
         Catalog,
@@ -32,7 +35,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// A consistent view of the selected tables of a server.
 ///
 /// It holds the tables' metadata locks until it is dropped, and gives up as soon as they have delayed another session
-/// for a second. The server closes a snapshot that is unused for an hour.
+/// for a second. The server closes a snapshot that is unused for a week.
 #[derive(Debug)]
 pub struct Snapshot {
     pub(crate) gtids: GtidSet,
@@ -107,7 +110,8 @@ impl Snapshot {
         }
         let position = position::prove(endpoint, &mut control, &mut workers, &before.tables).await;
         let position = position.map_err(as_schema_change)?;
-        let guard = Guard::hold(endpoint, &control.server_uuid, &before.tables, &workers).await;
+        let needs_logs_after = (scope == Scope::Everything).then(|| position.gtids.clone());
+        let guard = Guard::hold(endpoint, &control.server_uuid, &before.tables, &workers, needs_logs_after).await;
         let guard = guard.map_err(as_schema_change)?;
         let mut catalog = read::catalog(&mut control, selection, scope).await.map_err(as_schema_change)?;
         if let Some(changed) = before.first_change(&catalog) {

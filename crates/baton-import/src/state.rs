@@ -1,11 +1,20 @@
-//! The state of the source that a promotion depends on.
+//! The state of the source that a promotion depends on: its position here, who can still write in `writers`, and which of
+//! its latest transactions do not matter in `left_out`.
+
+mod left_out;
+mod writers;
 
 use baton_core::model::gtid::GtidSet;
 use baton_mysql::session::Session;
+use mysql_async::Row;
 
+pub use self::{
+    left_out::LeftOut,
+    writers::{Privileged, Upstream, mark_session, privileged, upstream},
+};
 use crate::{
     connection::Record,
-    error::{Error, Result},
+    error::{Error, ErrorKind, Result},
     sql,
 };
 
@@ -33,10 +42,8 @@ pub struct State {
 /// # Errors
 /// The source does not respond within 5 s. The session must then be dropped.
 pub async fn state(session: &mut Session) -> Result<State> {
-    let results = session.query("the query for the GTID sets", sql::server::STATE, 3, BUDGET_MS).await;
-    let results = results.map_err(|error| Error::failed("read the state of the source", &error, true))?;
-    let mut records = results.into_iter().flatten().map(Record::from);
-    let [flags, owned, sets] = [(); 3].map(|()| records.next().unwrap_or_default());
+    let results = query(session, "read the state of the source", sql::server::STATE).await?;
+    let [flags, owned, sets] = results.map(|rows| records(rows).next().unwrap_or_default());
     Ok(State {
         executed: sets.gtids(0)?,
         purged: sets.gtids(1)?,
@@ -45,4 +52,15 @@ pub async fn state(session: &mut Session) -> Result<State> {
         super_read_only: flags.number(0) == 1 && flags.number(1) == 1,
         committing: !owned.bytes(0).is_empty(),
     })
+}
+
+/// Runs `N` statements in one round trip. `action` is a verb phrase for the error.
+async fn query<const N: usize>(session: &mut Session, action: &str, text: &str) -> Result<[Vec<Row>; N]> {
+    let results = session.query("a query on the source", text, N, BUDGET_MS).await;
+    let results = results.map_err(|error| Error::failed(action, &error, true))?;
+    results.try_into().map_err(|_| Error::new(ErrorKind::Statement, format!("failed to {action}: a result is missing")))
+}
+
+fn records(rows: Vec<Row>) -> impl Iterator<Item = Record> {
+    rows.into_iter().map(Record::from)
 }

@@ -9,6 +9,7 @@ use baton_mysql::{
     dialect::{
         clone::{MATCHING_SETTING_NAMES, MATCHING_SETTINGS},
         instance::{
+            accounts::INHERITED,
             clone::{FACTS, LOST_TABLE, OUTSIDE_FILE},
             variables,
         },
@@ -18,6 +19,8 @@ use baton_mysql::{
     privileges,
     session::{ConnectionHints, Session},
 };
+
+use super::inherited;
 
 /// Timeout for connecting, in milliseconds.
 const CONNECT_MS: u64 = 10_000;
@@ -41,7 +44,8 @@ pub(super) struct Donor {
 /// The settings of a donor that its recipient must have too.
 #[derive(Debug)]
 pub(super) struct DonorSettings {
-    /// Page size, table name case, character set, collation, and the files of the system tablespace.
+    /// Page size, table name case, character set, collation, the files of the system tablespace, and the options that
+    /// the donor has inherited itself.
     pub(super) inheritable: Config,
     /// Value of `character_set_filesystem`.
     pub(super) filesystem: String,
@@ -98,8 +102,13 @@ impl Donor {
         }
         let values = rows(&mut session, MATCHING_SETTINGS).await?.concat();
         let system_files = rows(&mut session, &variables::select(&[SYSTEM_FILES])).await?.concat().concat();
+        let mut inheritable = match session.text_rows("a query on the donor", INHERITED, QUERY_MS).await {
+            // Baton's own accounts have this privilege, so the donor is not an instance.
+            Err(error) if error.lacks_privilege() => Config::new(),
+            rows => inherited::parse(&rows.map_err(|error| error.to_string())?.concat().concat())?,
+        };
         session.close().await;
-        let mut inheritable: Config = MATCHING_SETTING_NAMES.map(str::to_owned).into_iter().zip(values).collect();
+        inheritable.extend(MATCHING_SETTING_NAMES.map(str::to_owned).into_iter().zip(values));
         let relative = Vec::from_iter(system_files.split(';').filter_map(|file| file.rsplit('/').next())).join(";");
         inheritable.extend((relative != DEFAULT_SYSTEM_FILES).then(|| (SYSTEM_FILES.to_owned(), relative)));
         Ok(DonorSettings { inheritable, filesystem })

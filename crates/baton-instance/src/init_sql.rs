@@ -18,7 +18,7 @@ use baton_mysql::dialect::instance::server::create_database;
 use baton_script::{CLIENT, Kind, Rules, SCRIPT_SESSION};
 use tokio::{process::Command, time::timeout};
 
-use super::{files, manager::Manager, options, process::Mysqld, supervise};
+use super::{files, manager::Manager, options, process::Mysqld, statistics, supervise};
 
 /// Time for one script, and for the clean shutdown.
 const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -32,7 +32,7 @@ pub(super) async fn run(manager: &Manager, scripts: &[Script]) -> Result<(), Pro
     // Drop the options with a path below `data`. Creating that directory would make the volume look initialized.
     config.retain(|_, value| !value.contains(&*settings.volume().data().to_string_lossy()));
     let merged = options::of_server(settings, &Config::new(), &config);
-    supervise::prepare(manager, &merged).await.map_err(files::problem)?;
+    supervise::prepare(manager, &merged, "").await.map_err(files::problem)?;
     let command = settings.image.command("setup.cnf", &options::setup(settings, &merged))?;
     let mut server = Mysqld::spawn(command).map_err(files::problem)?;
     let result = async {
@@ -47,6 +47,8 @@ pub(super) async fn run(manager: &Manager, scripts: &[Script]) -> Result<(), Pro
             })?;
             tracing::info!(script = script.name, "ran a script");
         }
+        let analyzed = async { statistics::refresh(&mut manager.connect().await?).await };
+        analyzed.await.map_err(|error| server.problem(&format!("failed to compute the statistics: {error}")))?;
         let clean = server.shut_down(TIMEOUT).await;
         if clean { Ok(()) } else { Err(server.problem("mysqld failed to shut down after spec.instances.initSql")) }
     };

@@ -10,6 +10,7 @@
 #![doc(hidden)]
 
 mod accounts;
+mod admin_port;
 mod api;
 mod assemble;
 pub mod backup;
@@ -22,6 +23,7 @@ mod events;
 mod export;
 mod files;
 mod image;
+mod inherited;
 mod init_sql;
 mod install;
 mod manager;
@@ -43,6 +45,7 @@ mod scratch;
 mod server_log;
 mod shutdown;
 mod standby;
+mod statistics;
 mod status;
 mod supervise;
 mod time_zones;
@@ -120,6 +123,8 @@ pub async fn run(settings: Settings) -> io::Result<()> {
     let manager = Arc::new(Manager::new(settings)?);
     let control = listener::bind(manager.settings.control_address).await?;
     let readiness = listener::bind(manager.settings.readiness_address).await?;
+    let _reserved = admin_port::reserve(manager.settings.pod_ip)
+        .inspect_err(|error| tracing::warn!(%error, "failed to reserve the admin port of mysqld"));
     let tls = manager.settings.manager_tls.clone();
     tokio::spawn(listener::serve(control, Some(tls), api::control(Arc::clone(&manager))));
     tokio::spawn(listener::serve(readiness, None, api::readiness(Arc::clone(&manager))));

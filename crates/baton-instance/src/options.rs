@@ -127,7 +127,11 @@ pub(super) fn validate(config: &Config) -> Result<Config, Problem> {
 pub(super) fn merge(inherited: &Config, config: &Config) -> Config {
     let mut merged: Config = DEFAULTS.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     merged.retain(|name, _| !config.contains_key(strict(name)));
-    merged.extend(inherited.clone());
+    merged.extend(inherited.clone().into_iter().filter(|(name, _)| !config.contains_key(&format!("loose_{name}"))));
+    // MySQL 9 does not start with this option, and an inherited one cannot be removed.
+    if let Some(state) = merged.remove("mysql_native_password") {
+        merged.insert("loose_mysql_native_password".to_owned(), state);
+    }
     // The inherited collation is valid only for the inherited character set.
     if config.get(CHARACTER_SET).is_some_and(|set| inherited.get(CHARACTER_SET) != Some(set)) {
         merged.remove(COLLATION);
@@ -287,6 +291,14 @@ pub(super) mod tests {
         assert_eq!(for_new_data(&merged), inherited);
         assert!(merge(&inherited, &config(&[(CHARACTER_SET, "latin1")])).contains_key(COLLATION));
         assert!(!merge(&inherited, &config(&[(CHARACTER_SET, "utf8mb4")])).contains_key(COLLATION));
+    }
+
+    #[test]
+    fn inherited_option_neither_blocks_an_upgrade_nor_overrides_a_loose_one() {
+        let inherited = config(&[("mysql_native_password", "ON"), ("sql_mode", "ANSI")]);
+        let merged = merge(&inherited, &config(&[("loose_sql_mode", "")]));
+        assert_eq!(merged["loose_mysql_native_password"], "ON");
+        assert!(inherited.keys().all(|name| !merged.contains_key(name)), "{merged:?}");
     }
 
     #[test]

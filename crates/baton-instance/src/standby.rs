@@ -54,6 +54,8 @@ pub(super) struct Standby {
     channel: Mutex<()>,
     /// Lock that a running comparison of an import holds.
     comparison: Mutex<()>,
+    /// The last copy of an import, if another attempt would fail in the same way.
+    hopeless: Mutex<Option<import::Failure>>,
 }
 
 /// The content of [`Volume::standby`].

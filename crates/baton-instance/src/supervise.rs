@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     accounts, certificates,
     files::{self, Volume},
+    inherited,
     manager::Manager,
     options, paths, power,
     process::{self, Mysqld},
@@ -75,7 +76,7 @@ async fn spawn(manager: &Manager) -> Result<Mysqld, Problem> {
     let inherited = inherited.await.map_err(files::problem)?.unwrap_or_default();
     let (mut live, config) = (manager.live_options.lock().await, manager.effective_config());
     *live = options::of_server(settings, &inherited, &config);
-    prepare(manager, &live).await.map_err(files::problem)?;
+    prepare(manager, &live, &inherited::publish(&inherited, &config)).await.map_err(files::problem)?;
     let path_problem = paths::check(&settings.volume, &config).err();
     manager.update(|state| {
         (state.report.inherited, state.report.restart_required) = (inherited, Vec::new());
@@ -88,13 +89,14 @@ async fn spawn(manager: &Manager) -> Result<Mysqld, Problem> {
     Mysqld::spawn(settings.image.command(options::SERVER_FILE, &file)?).map_err(files::problem)
 }
 
-/// Creates the directories and files that a server with these options needs.
-pub(super) async fn prepare(manager: &Manager, options: &Config) -> io::Result<()> {
+/// Creates the directories and files that a server with these options needs. It will run `statements` at its start.
+pub(super) async fn prepare(manager: &Manager, options: &Config, statements: &str) -> io::Result<()> {
     let (settings, login) = (&manager.settings, &manager.login);
     files::create_dirs(paths::on_volume(settings.volume(), options)).await?;
     // The server runs this file before `super_read_only` takes effect, and before it accepts connections.
     let repair = manager.update(|state| std::mem::take(&mut state.local_repair));
-    let init = [INIT_SESSION, &accounts::reset_manager(&login.password), UNINSTALL_PLUGINS, &repair].concat();
+    let init =
+        [INIT_SESSION, &accounts::reset_manager(&login.password), UNINSTALL_PLUGINS, statements, &repair].concat();
     files::write(&settings.image.init_file(), &init)?;
     manager.substitute(None)?;
     process::remove_socket(&login.socket)

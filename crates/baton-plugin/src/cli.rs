@@ -157,6 +157,7 @@ async fn command(session: &mut Session, target: &Target, command: Command) -> Re
             Err(in_archiver(session, target, &cluster, command.arguments()).await)
         }
         Command::Rollout(args) => rollout::run(session, &args.cluster, args.timeout()).await,
+        Command::CheckImport(args) => Box::pin(standby::check(session, &args.cluster, args.wait())).await,
         Command::Promote(args) => Box::pin(standby::promote(session, &args.into())).await,
         Command::Demote(args) => Box::pin(standby::demote(session, &args.cluster, args.wait())).await,
         Command::Recopy(args) => standby::recopy(session, &args.cluster, args.yes).await,

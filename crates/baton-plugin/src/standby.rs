@@ -1,4 +1,5 @@
 //! `kubectl baton promote`, `demote` and `recopy`: change the role of a cluster that has a source, and print the progress.
+//! `check-import` prints the result of an import's check.
 
 use std::cell::RefCell;
 
@@ -25,6 +26,8 @@ pub(crate) struct PromoteArgs {
     pub(crate) cluster: String,
     /// Whether to promote without the source.
     pub(crate) accept_data_loss: bool,
+    /// Whether the user declares the writers of an import's source stopped.
+    pub(crate) writers_stopped: bool,
     /// Whether to skip the confirmation prompt.
     pub(crate) yes: bool,
     pub(crate) wait: Wait,
@@ -49,6 +52,12 @@ pub(crate) async fn promote(session: &mut Session, args: &PromoteArgs) -> Result
     if forces && status.phase == Phase::Copying {
         return Err(PluginError::Usage(format!("{name} has no data yet, so it cannot be promoted without its source")));
     }
+    if args.writers_stopped && field != "import" {
+        return Err(PluginError::Usage(format!("{name} is a standby; --writers-stopped is only for an import")));
+    }
+    if !status.findings.is_empty() {
+        session.note(findings(&status).trim_end())?;
+    }
     let loss = status.would_lose.as_deref().unwrap_or("an unknown number of commits");
     let question =
         format!("Promote {name} without its source? This loses {loss}, and any that the source still accepts.");
@@ -57,12 +66,47 @@ pub(crate) async fn promote(session: &mut Session, args: &PromoteArgs) -> Result
         return Ok(CommandOutcome::Refused);
     }
     let value = match field {
-        "import" => json!({ "promote": true, "acceptDataLoss": forces.then_some(true) }),
+        "import" => {
+            let declared = args.writers_stopped.then_some(true);
+            json!({ "promote": true, "acceptDataLoss": forces.then_some(true), "writersStopped": declared })
+        }
         _ => json!({ "role": "Primary", "acceptDataLoss": forces.then_some(status.term) }),
     };
     set(session, name, field, value, &format!("requested the promotion of {name}")).await?;
     let is_done = |cluster: &MysqlCluster, phase| phase == Phase::Primary && holds(cluster, "Writable");
     wait_for(session, name, args.wait, !forces, is_done).await
+}
+
+/// Waits for the check of an import, and prints its findings and obstacles.
+pub(crate) async fn check(session: &mut Session, name: &str, wait: Wait) -> Result<CommandOutcome, PluginError> {
+    let access = session.access.clone();
+    if access.get::<MysqlCluster>(name).await?.spec.import.is_none() {
+        return Err(PluginError::Usage(format!(
+            "{name} has no spec.import; create the cluster with spec.import.dryRun"
+        )));
+    }
+    let poll = || async { Ok(check_result(&access.get(name).await?)) };
+    follow(session, FollowOptions { wait, to_stderr: false, detach_hint: "the check continues" }, poll).await
+}
+
+fn check_result(cluster: &MysqlCluster) -> Progress {
+    let current = condition(cluster, STANDBY_READY).filter(|it| it.observed_generation >= cluster.metadata.generation);
+    let Some((ready, status)) = current.zip(cluster.status.as_ref().and_then(|it| it.standby.as_ref())) else {
+        return Progress { lines: Vec::new(), ended: None };
+    };
+    let ended = match (status.phase, ready.reason.as_str()) {
+        (Phase::Copying, "Copying") => return Progress { lines: Vec::new(), ended: None },
+        (Phase::Copying, "DryRun") => CommandOutcome::Done,
+        (Phase::Copying, _) => CommandOutcome::Failed,
+        _ => CommandOutcome::Done,
+    };
+    let lines = findings(status).lines().chain([ready.message.as_str()]).map(str::to_owned).collect();
+    Progress { lines, ended: Some(ended) }
+}
+
+fn findings(status: &StandbyStatus) -> String {
+    let lines = String::from_iter(status.findings.iter().map(|finding| ["  - ", finding, "\n"].concat()));
+    if lines.is_empty() { lines } else { format!("Findings of the import's check:\n{lines}") }
 }
 
 pub(crate) async fn demote(session: &mut Session, name: &str, wait: Wait) -> Result<CommandOutcome, PluginError> {
@@ -158,7 +202,8 @@ async fn wait_for(
 pub(super) fn summary(cluster: &MysqlCluster) -> String {
     let Some((role, fields)) = instances::side(cluster) else { return String::new() };
     let lines = fields.into_iter().map(|(label, value)| ["  ", label, ": ", &value, "\n"].concat());
-    format!("Side: {role}\n{}", String::from_iter(lines))
+    let findings = cluster.status.iter().flat_map(|status| &status.standby).map(findings);
+    format!("Side: {role}\n{}", String::from_iter(lines.chain(findings)))
 }
 
 #[cfg(test)]
@@ -183,7 +228,13 @@ mod tests {
     }
 
     async fn force(server: &ApiServer, yes: bool) -> Result<CommandOutcome, PluginError> {
-        let args = PromoteArgs { cluster: "shop".to_owned(), accept_data_loss: true, yes, wait: NO_WAIT };
+        let args = PromoteArgs {
+            cluster: "shop".to_owned(),
+            accept_data_loss: true,
+            writers_stopped: false,
+            yes,
+            wait: NO_WAIT,
+        };
         promote(&mut session(server).0, &args).await
     }
 
@@ -207,5 +258,40 @@ mod tests {
         assert!(
             recopy(&mut session(&server).0, "shop", true).await.unwrap_err().to_string().contains("only a standby")
         );
+    }
+
+    #[tokio::test]
+    async fn declaration_is_only_for_an_import_and_accepts_no_loss() {
+        let args = PromoteArgs {
+            cluster: "shop".to_owned(),
+            accept_data_loss: false,
+            writers_stopped: true,
+            yes: false,
+            wait: NO_WAIT,
+        };
+        assert!(promote(&mut session(&side("Standby")).0, &args).await.unwrap_err().to_string().contains("an import"));
+        let mut object = managed();
+        object["spec"]["import"] = json!({ "host": "rds", "secretName": "rds" });
+        object["status"]["standby"] = json!({ "phase": "Standby", "term": 1, "id": "u" });
+        let server = with(&object);
+        promote(&mut session(&server).0, &args).await.unwrap();
+        let spec = &server.object("mysqlclusters", "prod", "shop").unwrap()["spec"]["import"];
+        assert_eq!(json!([spec["promote"], spec["writersStopped"], spec["acceptDataLoss"]]), json!([true, true, null]));
+    }
+
+    #[test]
+    fn check_ends_with_the_findings_and_fails_only_on_an_obstacle() {
+        let result = |reason: &str| {
+            let mut object = managed();
+            object["status"]["standby"] = json!({ "phase": "Copying", "term": 1, "id": "u", "findings": ["3 tables"] });
+            object["status"]["conditions"] = json!([{ "type": STANDBY_READY, "status": "False", "reason": reason,
+                "message": "verdict", "lastTransitionTime": "2026-01-01T00:00:00Z", "observedGeneration": 99 }]);
+            let Progress { lines, ended } = check_result(&serde_json::from_value(object).unwrap());
+            (lines.join("|"), ended)
+        };
+        let text = "Findings of the import's check:|  - 3 tables|verdict".to_owned();
+        assert_eq!(result("Copying"), (String::new(), None));
+        assert_eq!(result("DryRun"), (text.clone(), Some(CommandOutcome::Done)));
+        assert_eq!(result("CopyFailed"), (text, Some(CommandOutcome::Failed)));
     }
 }

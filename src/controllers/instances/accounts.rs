@@ -46,6 +46,8 @@ pub(super) struct Generated {
     is_paired: bool,
     /// The account of the other side.
     pub(super) for_standby: Option<Account>,
+    /// Whether `for_standby` reflects the spec and its Secret, also if it is `None`.
+    pub(super) knows_standby_account: bool,
 }
 
 impl Generated {
@@ -61,6 +63,7 @@ impl Generated {
             admin: secrets::update(api, cluster, &names::admin_secret(name), admin).await?,
             is_paired: cluster.source.is_some(),
             for_standby: None,
+            knows_standby_account: false,
         })
     }
 
@@ -96,12 +99,15 @@ impl Generated {
             && wanted.iter().all(|account| has(report, account))
     }
 
-    /// Returns the names of a server's generated accounts, without those that may be the other side's.
+    /// Returns the names of a server's generated accounts, without those that may be the other side's. Both sides
+    /// name the same standby account, so any other one is outdated.
     fn own<'a>(&'a self, report: &'a Report) -> impl Iterator<Item = &'a String> {
         let wanted = self.wanted();
         let former = INTERNAL.map(|(key, ..)| self.operator.data.get(&format!("{FORMER}{key}username")));
         let is_own = move |user: &&String| former.contains(&Some(user)) || wanted.iter().any(|it| it.user == **user);
-        report.accounts.keys().filter(move |user| !self.is_paired || is_own(user))
+        let is_internal = |user: &str| INTERNAL.iter().any(|(_, prefix, _)| user.starts_with(prefix));
+        let is_shared = move |user: &str| self.knows_standby_account && !is_internal(user);
+        report.accounts.keys().filter(move |user| !self.is_paired || is_own(user) || is_shared(user))
     }
 
     fn is_rotating(&self) -> bool {
@@ -224,5 +230,26 @@ mod tests {
         assert_eq!(new.changes(&primary, &in_use, now), Accounts::default());
         assert_eq!(new.changes(&primary, &in_use, now + SignedDuration::from_secs(30)).drop, [old[0].user.clone()]);
         assert!(!new.is_settled(&primary) && new.is_settled(&report(&new.wanted())));
+    }
+
+    #[test]
+    fn former_standby_account_is_dropped_and_the_accounts_of_the_other_side_are_kept() {
+        let link = |name: &str| {
+            let mut content = Content::default();
+            content.set("username", name);
+            content.set("password", "secret");
+            account(&content, "", AccountRole::Standby).unwrap()
+        };
+        let [mut own, mut other] = [(); 2].map(|()| Generated { is_paired: true, ..Generated::default() });
+        update_operator(&mut own.operator, None).unwrap();
+        update_operator(&mut other.operator, None).unwrap();
+        let primary = report(&[own.wanted(), other.wanted(), vec![link("old")]].concat());
+        let later = Timestamp::now() + SignedDuration::from_secs(30);
+        let mut dropped = |account: Option<Account>, is_known: bool| {
+            (own.for_standby, own.knows_standby_account) = (account, is_known);
+            own.changes(&primary, &BTreeSet::new(), later).drop
+        };
+        assert_eq!([dropped(Some(link("new")), true), dropped(None, true)], [["old"], ["old"]]);
+        assert!(dropped(Some(link("old")), true).is_empty() && dropped(None, false).is_empty());
     }
 }

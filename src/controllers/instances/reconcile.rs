@@ -293,6 +293,7 @@ impl InstanceController {
             // The manager of an earlier release would reject all accounts if it got this one.
             let is_known = state.instances.iter().filter_map(|it| it.report.as_ref()).all(|it| it.standby.is_some());
             accounts.for_standby = self.standby.routes().account(cluster).filter(|_| is_known);
+            accounts.knows_standby_account = is_known && self.standby.routes().problem.is_none();
         }
         let (nodes, mut plan) = self.plan(cluster, observed, state, support);
         let side = self.standby.step(cluster, state, view, plan.head.clone().filter(|_| support.has_certificate));

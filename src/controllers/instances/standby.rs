@@ -34,12 +34,13 @@ use crate::{
     core::{
         instances::{protocol, role::State, state::Instance},
         model::id::ClusterKey,
+        report::printable,
         standby::{
             report::Reason,
             side::{Phase, Side},
         },
     },
-    k8s::conditions,
+    k8s::conditions::{self, cut},
     telemetry::event::{
         Event,
         standby::{SideChanged, StandbyObserved},
@@ -56,6 +57,9 @@ const INTERVALS: (Duration, Duration) = (Duration::from_millis(25), Duration::fr
 const CHANGE: Duration = Duration::from_secs(10);
 /// Interval at which an unchanged order is sent again.
 const RESEND: Duration = Duration::from_secs(30);
+/// Limits of `status.standby.findings`: their number, and the bytes of each.
+const FINDINGS_MAX: usize = 64;
+const FINDING_LEN_MAX: usize = 2048;
 
 /// The state of one cluster between reconciliations. None of it is needed to continue after a leader change.
 pub(super) struct StandbyController {
@@ -107,6 +111,7 @@ impl StandbyController {
         } else if status.promoted_in_epoch != Some(cluster.status.epoch.unwrap_or_default()) {
             (status.head, status.promoted_in_epoch) = (None, None);
         }
+        note_findings(&inputs, &mut status);
         note_comparison(&inputs, &mut status);
         self.exporter.note(&inputs, &mut status);
         recopy::begin(&inputs, &self.exporter, &mut status);
@@ -206,6 +211,17 @@ impl StandbyController {
             _ if self.side.is_none() => Duration::MAX,
             Some(since) if since.elapsed() < CHANGE => INTERVALS.0,
             _ => INTERVALS.1,
+        }
+    }
+}
+
+/// Copies the findings of the newest instance that has checked the source. They stay when that instance is gone.
+fn note_findings(inputs: &Inputs<'_>, status: &mut StandbyStatus) {
+    if let Some(findings) = inputs.reports().filter_map(|report| report.findings.as_ref()).last() {
+        let shown = findings.iter().take(FINDINGS_MAX).map(|text| printable::line(cut(text, FINDING_LEN_MAX)));
+        status.findings = shown.collect();
+        if findings.len() > FINDINGS_MAX {
+            status.findings[FINDINGS_MAX - 1] = format!("and {} more findings", findings.len() + 1 - FINDINGS_MAX);
         }
     }
 }

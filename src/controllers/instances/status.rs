@@ -12,6 +12,7 @@ use crate::{
         plan::Plan,
         protocol::Phase,
         role::State,
+        settings::Config,
         state::{Instance, Membership, Record},
     },
     k8s::conditions::{self, DesiredCondition, cut},
@@ -88,12 +89,22 @@ impl Rendering<'_> {
             revision: plan.target.as_ref().map(|target| target.name.clone()),
             revisions: self.revisions(&instances),
             retained_claims: retained.collect(),
+            inherited_options: self.inherited_options(),
         };
         let exposure = placement::conditions(self.state, self.nodes);
         MysqlClusterStatus {
             restore: restore::status(cluster, self.state),
             ..with_rollout(cluster, instances, rollout, exposure, self.state.is_stopped(), self.now)
         }
+    }
+
+    /// Returns the inherited options of the newest instance with data. All such instances have the same.
+    fn inherited_options(&self) -> Config {
+        let mut reports = self.state.instances.iter().rev().filter_map(|instance| instance.report.as_ref());
+        reports
+            .find(|report| report.has_data)
+            .map_or(&self.cluster.rollout.inherited_options, |it| &it.inherited)
+            .clone()
     }
 
     /// Returns the revisions that are in use, with the spec's revision last.

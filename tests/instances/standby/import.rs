@@ -122,16 +122,26 @@ fn live_server_is_checked_copied_followed_compared_and_replaced() {
     cluster.case("every obstacle is named");
     let mut spec = small_spec(&json!({}));
     spec["import"] = source.section(&cluster);
+    spec["import"]["dryRun"] = json!(true);
     cluster.create(&spec);
     let message = cluster.wait_for_reason(READY, "CopyFailed");
     assert!(message.contains("binlog_format") && message.contains("legacy"), "{message}");
 
-    cluster.case("copy, follow and compare under writers");
+    cluster.case("the dry run prints its findings");
     source.remove_obstacles();
+    cluster.wait_for_reason(READY, "DryRun");
+    let checked = plugin(&cluster, &["check-import", "shop"]).unwrap();
+    assert!(checked.contains("will take roughly") && checked.contains("app.keyless"), "{checked}");
+
+    cluster.case("copy, follow and compare under writers");
+    spec["import"]["dryRun"] = json!(false);
+    cluster.create(&spec);
     let (config, writers) = write(vec![source.address()]);
     cluster.wait_for_reason(READY, "Following");
     assert!(text(&standby(&cluster)["compared"]).contains("were equal"));
     cluster.settle();
+    assert!(standby(&cluster)["findings"].to_string().contains("app.keyless"));
+    assert_eq!(cluster.object()["status"]["rollout"]["inheritedOptions"]["lower_case_table_names"], "0");
 
     cluster.case("the provider's tables and a left-out database change, the link is down, and the head crashes");
     source.sql(

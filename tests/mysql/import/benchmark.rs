@@ -63,7 +63,7 @@ async fn copy_beside_mysqldump() {
     let megabytes = std::env::var("BATON_MB").map_or(2000, |text| text.parse().unwrap());
     let lab = Lab::with(Series::Mysql84, Series::Mysql84, &CONFIG).await;
     fill(&lab, megabytes).await;
-    let writers = Writers::start(&lab, 4, Duration::from_millis(40)).await;
+    let writers = Writers::start(&lab.source, 4, Duration::from_millis(40)).await;
     let (copied, own) = measure("copy", &lab, &lab.target, lab.copy(|_| ())).await;
     let copied = copied.unwrap();
     println!("{} rows with {} MB", copied.rows, copied.bytes / 1_000_000);

@@ -13,8 +13,11 @@ use baton::{
 use baton_import::{Copied, ErrorKind, Progress, Snapshot};
 use mysql_async::prelude::Queryable;
 use tokio::{
-    io::copy_bidirectional,
-    net::{TcpListener, TcpStream},
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{
+        TcpListener, TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
     sync::watch,
     task::JoinSet,
     time::sleep,
@@ -106,7 +109,7 @@ async fn ddl_gives_an_error_or_a_right_copy(from: Series, to: Series) {
     assert_eq!(lab.target.value("SELECT COUNT(*) FROM mysql.user WHERE User = 'later'").await.unwrap(), "1");
 }
 
-/// Relays connections to `to`. The link closes them when the sender is dropped, and discards their data after `true`.
+/// Relays connections to `to`. The link closes them when the sender is dropped, and holds their data while it has `true`.
 async fn link(to: &ServerAddr) -> (ServerAddr, watch::Sender<bool>) {
     let (addr, to, (control, mut silent)) = (free_port().unwrap(), to.to_string(), watch::channel(false));
     let listener = TcpListener::bind(addr.to_string()).await.unwrap();
@@ -114,20 +117,51 @@ async fn link(to: &ServerAddr) -> (ServerAddr, watch::Sender<bool>) {
         let mut relays = JoinSet::new();
         let watcher = silent.clone();
         let accept = async {
-            while let Ok((mut client, _)) = listener.accept().await {
-                let (mut server, mut silent) = (TcpStream::connect(&to).await.unwrap(), watcher.clone());
-                relays.spawn(async move {
-                    tokio::select! {
-                        _ = copy_bidirectional(&mut client, &mut server) => return,
-                        _ = silent.wait_for(|silent| *silent) => {}
-                    }
-                    std::future::pending::<()>().await;
-                });
+            while let Ok((client, _)) = listener.accept().await {
+                let (client, server) = (client.into_split(), TcpStream::connect(&to).await.unwrap().into_split());
+                relays.spawn(relay(client.0, server.1, watcher.clone()));
+                relays.spawn(relay(server.0, client.1, watcher.clone()));
             }
         };
         tokio::select! { () = accept => {}, _ = silent.wait_for(|_| false) => {} }
     });
     (addr, control)
+}
+
+async fn relay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut silent: watch::Receiver<bool>) -> Option<()> {
+    let mut buffer = vec![0; 1 << 16];
+    loop {
+        let count = from.read(&mut buffer).await.unwrap_or_default();
+        silent.wait_for(|silent| !*silent).await.ok()?;
+        to.write_all(buffer.get(..count).filter(|data| !data.is_empty())?).await.ok()?;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_outlasts_a_stall_of_two_minutes() {
+    let lab = Lab::start(Mysql84, Mysql84).await;
+    lab.fill("app.large", 9000).await;
+    let (addr, control) = link(lab.source.addr()).await;
+    let stall = async {
+        control.send_replace(true);
+        sleep(Duration::from_secs(125)).await;
+        control.send_replace(false);
+    };
+    assert_eq!(copy_with(&lab, &addr, stall).await.0.unwrap().rows, 9000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_stops_when_the_source_purges_the_logs_that_it_needs() {
+    let lab = Lab::start(Mysql84, Mysql84).await;
+    lab.fill("app.large", 9000).await;
+    let purge = async {
+        lab.source.query("INSERT INTO left_out.t VALUES (1); FLUSH BINARY LOGS").await.unwrap();
+        let newest = lab.source.value("SHOW BINARY LOG STATUS").await.unwrap();
+        lab.source.query(&format!("PURGE BINARY LOGS TO '{newest}'")).await.unwrap();
+        assert_no_session_remains(&lab).await;
+    };
+    let error = copy_with(&lab, lab.source.addr(), purge).await.0.unwrap_err();
+    assert!(error.kind == ErrorKind::Obstacle && error.message.contains("purged binary logs"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -139,7 +173,7 @@ async fn broken_link_gives_an_error_and_frees_the_source() {
     assert!(error.kind == ErrorKind::Connection && error.message.contains("on the source"), "{error}");
     assert_no_session_remains(&lab).await;
 
-    // A result that the source is still sending would keep its lock for two minutes.
+    // A result that the source is still sending would keep its lock for five minutes.
     lab.source.query("DROP TABLE app.large").await.unwrap();
     lab.fill("app.large", 100).await;
     lab.replace_target(3, &[]).await;
@@ -153,7 +187,7 @@ async fn broken_link_gives_an_error_and_frees_the_source() {
     };
     let error = copy_with(&lab, &addr, silence).await.0.unwrap_err();
     assert!(error.kind == ErrorKind::Connection && error.message.contains("no response"), "{error}");
-    assert!(started.elapsed() < Duration::from_secs(60));
+    assert!(started.elapsed() < Duration::from_secs(360));
     // The source does not learn that the link is down, and must release the locks by itself.
     let alter = "SET lock_wait_timeout = 1; ALTER TABLE app.large COMMENT 'free'";
     eventually("DDL works again", PATIENCE, async || Ok(lab.source.query(alter).await.is_ok())).await.unwrap();
@@ -162,7 +196,7 @@ async fn broken_link_gives_an_error_and_frees_the_source() {
 #[tokio::test(flavor = "multi_thread")]
 async fn long_transaction_delays_the_copy_but_not_the_writers() {
     let lab = Lab::start(Mysql80, Mysql80).await;
-    let writers = Writers::start(&lab, 2, Duration::from_millis(5)).await;
+    let writers = Writers::start(&lab.source, 2, Duration::from_millis(5)).await;
     let long = "BEGIN; INSERT INTO app.keyless VALUES (-1, -1); DO SLEEP(6); ROLLBACK";
     let copy = async {
         sleep(Duration::from_millis(500)).await;
@@ -181,7 +215,7 @@ async fn long_transaction_delays_the_copy_but_not_the_writers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn overlapping_transactions_do_not_starve_the_copy() {
     let lab = Lab::start(Mysql80, Mysql84).await;
-    let writers = Writers::start(&lab, 24, Duration::from_millis(100)).await;
+    let writers = Writers::start(&lab.source, 24, Duration::from_millis(100)).await;
     let copied = lab.copy(|_| ()).await.unwrap();
     lab.follow(&copied).await;
     let written = writers.stop().await;
@@ -198,7 +232,7 @@ async fn position_is_exact_in_every_one_of_many_copies() {
         let lab = Lab::start(from, to).await;
         // The writers' two tables add two transactions.
         let base = executed(&lab.source).await.count() + 2;
-        let (writers, mut unlocked) = (Writers::start(&lab, count, Duration::ZERO).await, 0);
+        let (writers, mut unlocked) = (Writers::start(&lab.source, count, Duration::ZERO).await, 0);
         for _ in 0..10 {
             let copied = lab.copy(|_| ()).await.unwrap();
             unlocked += u32::from(copied.blocked.is_zero());
@@ -268,7 +302,7 @@ async fn more_tables_than_savepoints_are_copied_under_writers() {
         };
         lab.source.query(&Vec::from_iter((0..100).map(create)).join("; ")).await.unwrap();
     }
-    let (writers, started) = (Writers::start(&lab, 4, Duration::from_millis(2)).await, Instant::now());
+    let (writers, started) = (Writers::start(&lab.source, 4, Duration::from_millis(2)).await, Instant::now());
     let copied = lab.copy(|_| ()).await.unwrap();
     println!("{} tables copied in {:?}, writers blocked for {:?}", copied.tables, started.elapsed(), copied.blocked);
     lab.follow(&copied).await;

@@ -31,7 +31,7 @@ use mysql_async::prelude::Queryable;
 use tokio::{task::JoinHandle, time::sleep};
 
 /// The privileges of the master user of RDS before MySQL 8.0.36.
-const RDS: &str = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS, REFERENCES, INDEX, ALTER, SHOW DATABASES, \
+pub(super) const RDS: &str = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS, REFERENCES, INDEX, ALTER, SHOW DATABASES, \
     CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION SLAVE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW, \
     CREATE ROUTINE, ALTER ROUTINE, CREATE USER, EVENT, TRIGGER";
 /// The privileges that later versions add.
@@ -212,20 +212,20 @@ pub(super) struct Writers {
 
 #[derive(Debug, Default)]
 pub(super) struct Written {
-    commits: u64,
+    pub(super) commits: u64,
     /// Duration of the slowest transaction.
     pub(super) longest: Duration,
 }
 
 impl Writers {
     /// Each transaction stays open for `hold`.
-    pub(super) async fn start(lab: &Lab, count: u32, hold: Duration) -> Self {
+    pub(super) async fn start(source: &Server, count: u32, hold: Duration) -> Self {
         let tables = "CREATE TABLE app.entries (writer INT, n INT, PRIMARY KEY (writer, n)); \
                       CREATE TABLE app.keyless (writer INT, n INT)";
-        lab.source.query(tables).await.unwrap();
+        source.query(tables).await.unwrap();
         let (stop, mut tasks) = (Arc::new(AtomicBool::new(false)), Vec::new());
         for writer in 0..count {
-            let (mut session, stop) = (lab.source.connect(Account::App).await.unwrap(), stop.clone());
+            let (mut session, stop) = (source.connect(Account::App).await.unwrap(), stop.clone());
             tasks.push(tokio::spawn(async move {
                 let mut written = Written::default();
                 sleep(hold * writer / count).await;
@@ -242,7 +242,7 @@ impl Writers {
             }));
         }
         let writes =
-            async || Ok(lab.source.value("SELECT COUNT(DISTINCT writer) FROM app.entries").await? == count.to_string());
+            async || Ok(source.value("SELECT COUNT(DISTINCT writer) FROM app.entries").await? == count.to_string());
         eventually("each writer has committed", PATIENCE, writes).await.unwrap();
         Self { stop, tasks }
     }

@@ -135,7 +135,7 @@ async fn accounts_with_other_plugins_need_a_setting_or_are_locked() {
         GRANT SELECT ON app.* TO iam; UPDATE mysql.user SET plugin = 'AWSAuthenticationPlugin' WHERE User = 'iam'; FLUSH PRIVILEGES";
     lab.source.query(accounts).await.unwrap();
     let checked = check(&lab.source, "admin", Series::Mysql84).await;
-    let named = [(Topic::Setting, "time_zone"), (Topic::Authentication, "legacy@%"), (Topic::Authentication, "iam@%")];
+    let named = [(Topic::Authentication, "legacy@%"), (Topic::Authentication, "iam@%")];
     assert_named(&checked.warnings, &named);
 
     let message = lab.copy(|_| ()).await.unwrap_err().message;

@@ -103,6 +103,16 @@ pub(crate) struct Pod {
 
 impl Pod {
     pub(crate) fn start(series: Series, id: u32, authority: &Authority, config: &Config) -> Self {
+        Self::with_arguments(series, id, authority, config, &[])
+    }
+
+    pub(crate) fn with_arguments(
+        series: Series,
+        id: u32,
+        authority: &Authority,
+        config: &Config,
+        more: &[&str],
+    ) -> Self {
         let (folder, port) = (Folder::new().unwrap(), free_port().unwrap().port());
         let ip = Ipv4Addr::new(127, 77, port.to_be_bytes()[0], port.to_be_bytes()[1]);
         let path = |name: &str| folder.path().join(name);
@@ -128,6 +138,7 @@ impl Pod {
         args.extend(
             ["mysqld", "volume", "server-tls", "manager-tls"].map(|it| format!("--{it}={}", path(it).display())),
         );
+        args.extend(more.iter().map(|argument| (*argument).to_owned()));
         let process = Process::start(&program(), &args, &path("log")).unwrap();
         Self { process, client: authority.client(Some(authority), ip), ip, port, args, folder }
     }

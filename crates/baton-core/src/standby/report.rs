@@ -37,6 +37,10 @@ pub struct Report {
     pub epoch: i64,
     /// Outcome of the comparison of an import: its description if the data is equal.
     pub compared: Option<Result<String, String>>,
+    /// The reason why the source of an import may still commit, while the promotion waits.
+    pub waits_for: Option<String>,
+    /// The results of the last check of an import that are no obstacles. `None` if this instance has not checked.
+    pub findings: Option<Vec<String>>,
 }
 
 /// The part of a [`Report`] that the next step of a promotion waits for.
@@ -113,6 +117,8 @@ pub enum Reason {
     Comparing,
     /// The imported data differs from the source's.
     DataDiffers,
+    /// The check of an import has found no obstacle, and the spec asks for nothing more.
+    DryRun,
     /// A reason that a newer instance manager reports.
     #[serde(other)]
     Unknown,

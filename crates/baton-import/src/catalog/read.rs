@@ -8,7 +8,7 @@ use crate::{
     connection::{Action, Connection, Record, SLOW},
     error::{Error, ErrorKind, Result},
     selection::Selection,
-    sql::catalog as sql,
+    sql::{catalog as sql, target::grant_on_column},
 };
 
 /// The part of a [`Catalog`] to read.
@@ -24,6 +24,7 @@ pub(crate) async fn catalog(connection: &mut Connection, selection: &Selection, 
         catalog.databases = databases(connection, selection).await?;
         catalog.objects = objects(connection, selection).await?;
         catalog.accounts = accounts(connection).await?;
+        add_histograms(connection, &mut catalog.tables).await?;
     }
     Ok(catalog)
 }
@@ -76,6 +77,16 @@ pub(crate) async fn tables(connection: &mut Connection, selection: &Selection) -
     let mut tables = Vec::from_iter(tables.into_values().zip(shown).map(defined));
     tables.sort_by_key(|table| table.data_bytes);
     Ok(tables)
+}
+
+async fn add_histograms(connection: &mut Connection, tables: &mut [Table]) -> Result<()> {
+    if connection.version.series() > (5, 7) {
+        let mut tables = BTreeMap::from_iter(tables.iter_mut().map(|table| (table.name.clone(), table)));
+        for record in connection.rows(Action::new("list the histograms", SLOW), sql::HISTOGRAMS).await? {
+            tables.entry(name(&record)).and_modify(|table| table.histograms.push((record.text(2), record.number(3))));
+        }
+    }
+    Ok(())
 }
 
 fn column(record: &Record) -> Column {
@@ -137,7 +148,8 @@ pub(crate) async fn list_accounts(connection: &mut Connection) -> Result<Vec<Acc
         name: AccountName { user: record.text(0), host: record.text(1) },
         plugin: record.text(2),
         locked: record.text(3) == "Y",
-        has_secondary_password: record.number(4) == 1,
+        needs_no_secret: record.number(4) == 1,
+        has_secondary_password: record.number(5) == 1,
         ..Account::default()
     };
     Ok(connection.rows(Action::new("list the accounts", SLOW), sql::ACCOUNTS).await?.iter().map(account).collect())
@@ -147,6 +159,7 @@ pub(crate) async fn accounts(connection: &mut Connection) -> Result<Vec<Account>
     let (mut accounts, action) = (list_accounts(connection).await?, Action::new("read the accounts", SLOW));
     let has_roles = connection.version.series() > (5, 7);
     let default_roles = if has_roles { connection.rows(action, sql::DEFAULT_ROLES).await? } else { Vec::new() };
+    let column_privileges = connection.rows(action, sql::COLUMN_PRIVILEGES).await?;
     let mut copied = Vec::from_iter(accounts.iter_mut().filter(|account| account.name.is_copied()));
     let both = |account: &&mut Account| [sql::show_create_user(&account.name), sql::show_grants(&account.name)];
     let statements = Vec::from_iter(copied.iter().flat_map(both));
@@ -157,10 +170,24 @@ pub(crate) async fn accounts(connection: &mut Connection) -> Result<Vec<Account>
         // MySQL 5.7 does not escape the grantee's name.
         let unescaped = format!(" TO '{}'@'{}'", account.name.user, account.name.host);
         let escaped = format!(" TO {}", crate::sql::account(&account.name));
-        account.grants = grants.iter().map(|record| record.text(0).replace(&unescaped, &escaped)).collect();
+        let lines = grants.iter().map(|record| record.text(0)).filter(|line| !lists_columns(line));
+        account.grants = lines.map(|line| line.replace(&unescaped, &escaped)).collect();
         let name = |record: &Record, at| AccountName { user: record.text(at), host: record.text(at + 1) };
+        let on_columns = column_privileges.iter().filter(|record| name(record, 0) == account.name);
+        account.grants.extend(on_columns.flat_map(|record| column_grant(record, &account.name)));
         let own = default_roles.iter().filter(|record| name(record, 0) == account.name);
         account.default_roles = own.map(|record| name(record, 2)).collect();
     }
     Ok(accounts)
+}
+
+/// Checks for a line of `SHOW GRANTS` with column names, which MySQL 5.7 does not quote. Such a line can mean anything.
+fn lists_columns(line: &str) -> bool {
+    line.trim_start_matches(|c: char| c.is_ascii_uppercase() || " ,".contains(c)).starts_with('(')
+}
+
+/// Builds the statements for a row of [`sql::COLUMN_PRIVILEGES`].
+fn column_grant(record: &Record, grantee: &AccountName) -> Vec<String> {
+    let table = TableName { database: record.text(2), name: record.text(3) };
+    grant_on_column(grantee, &table, &record.text(4), [&record.text(5), &record.text(6)])
 }

@@ -172,6 +172,20 @@ fn authentication(checked: &mut Checked, accounts: &[Account], target: Version) 
     ));
     checked.warnings.extend(finding(
         Topic::Authentication,
+        "any pod could log in to these accounts, which have no password, so they are copied locked",
+        copied()
+            .filter(|account| account.is_open_to_all() && account.can_log_in_to(target))
+            .map(|account| &account.name),
+        "set their passwords on the source, or set them and unlock the accounts after the promotion",
+    ));
+    checked.warnings.extend(finding(
+        Topic::Authentication,
+        "the target has skip_name_resolve, so no client will match the host names of these accounts",
+        copied().filter(|account| !account.locked && account.name.has_host_name()).map(|account| &account.name),
+        "create accounts for the addresses of the pods, or for the host %",
+    ));
+    checked.warnings.extend(finding(
+        Topic::Authentication,
         "the secondary passwords of these accounts are not copied",
         copied().filter(|account| account.has_secondary_password).map(|account| &account.name),
         "move their clients to the primary password",

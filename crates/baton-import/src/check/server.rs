@@ -12,7 +12,6 @@ use crate::{
 /// The global privileges that the copy and the replication channel need.
 const REQUIRED: [&str; 8] =
     ["SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "LOCK TABLES", "PROCESS", "REPLICATION SLAVE", "REPLICATION CLIENT"];
-const DEFAULT_SQL_MODE: &str = "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION";
 const HOUR: u64 = 3600;
 
 /// Returns the newest series that can replicate from `version`.
@@ -162,17 +161,6 @@ fn settings(checked: &mut Checked, facts: &Facts) {
         let problem = "lower_case_table_names is 2, which MySQL does not support on Linux";
         checked.block(Topic::Setting, problem, "load a dump instead");
     }
-    let sql_mode = facts.variable("sql_mode").replace("NO_AUTO_CREATE_USER,", "");
-    for (name, value, defaults) in [
-        ("sql_mode", sql_mode.as_str(), [DEFAULT_SQL_MODE].as_slice()),
-        ("time_zone", facts.variable("time_zone"), &["SYSTEM", "UTC", "+00:00"]),
-        ("mandatory_roles", facts.variable("mandatory_roles"), &[""]),
-    ] {
-        if !defaults.contains(&value) {
-            let problem = format!("the source has {name} = '{value}', which the target does not inherit");
-            checked.warn(Topic::Setting, problem, "set it in spec.instances.config if the clients depend on it");
-        }
-    }
 }
 
 #[cfg(test)]
@@ -185,7 +173,7 @@ mod tests {
     }
 
     fn evaluated(change: impl FnOnce(&mut Facts)) -> (Vec<Topic>, Vec<Topic>) {
-        let variables = [("log_bin", "ON"), ("gtid_mode", "ON"), ("sql_mode", DEFAULT_SQL_MODE), ("time_zone", "UTC")];
+        let variables = [("log_bin", "ON"), ("gtid_mode", "ON")];
         let mut facts = Facts {
             variables: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             own_grants: vec![format!("GRANT {} ON *.* TO `a`@`%`", REQUIRED.join(", "))],

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use super::definitions::Rejected;
 use crate::{
     accounts::{Account, AccountName, filter_grant},
     catalog::read,
     connection::{Action, Connection, SLOW},
     error::{Error, ErrorKind, Result},
     sql::target as sql,
-    text::{list, split_unquoted},
+    text::{find_unquoted, list, split_unquoted},
 };
 
 /// The errors of a grant on a table, a column or a routine that does not exist.
@@ -19,7 +20,11 @@ fn copied(accounts: &[Account]) -> Vec<&Account> {
 }
 
 /// Creates the accounts without privileges, and returns notes for the user.
-pub(super) async fn create(local: &mut Connection, accounts: &[Account]) -> Result<Vec<String>> {
+pub(super) async fn create(
+    local: &mut Connection,
+    accounts: &[Account],
+    rejected: &mut Rejected,
+) -> Result<Vec<String>> {
     let existing = BTreeSet::from_iter(read::list_accounts(local).await?.into_iter().map(|account| account.name));
     let mut notes = Vec::new();
     let omitted = Vec::from_iter(
@@ -48,9 +53,21 @@ pub(super) async fn create(local: &mut Connection, accounts: &[Account]) -> Resu
         };
         let what = format!("create the account {name}");
         let fix = format!("check that the target has the plugin {} and the settings from the check", account.plugin);
-        local.execute(Action::confidential(&what, SLOW), statement).await.map_err(|error| error.with_fix(&fix))?;
+        let created = execute_one(local, Action::confidential(&what, SLOW), &statement).await;
+        if rejected.note(created.map_err(|error| error.with_fix(&fix)))? && account.is_open_to_all() {
+            local.execute(Action::new(&what, SLOW), sql::lock_user(name)).await?;
+        }
     }
     Ok(notes)
+}
+
+/// Executes a text from the source, unless it has several statements. MySQL does not escape all values that it prints.
+async fn execute_one(local: &mut Connection, action: Action<'_>, text: &[u8]) -> Result<()> {
+    if find_unquoted(text, ";").is_some() {
+        let message = format!("failed to {action}: the source prints a value with a quote wrongly; change that value");
+        return Err(Error::new(ErrorKind::Statement, message));
+    }
+    local.execute(action, text).await.map(drop)
 }
 
 /// The grants that remain to be executed. A view needs the grants of its definer, and a grant can need a view.
@@ -82,13 +99,13 @@ impl<'a> Grants<'a> {
     }
 
     /// Executes the grants whose objects exist, and returns whether there were any.
-    pub(super) async fn execute(&mut self, local: &mut Connection) -> Result<bool> {
+    pub(super) async fn execute(&mut self, local: &mut Connection, rejected: &mut Rejected) -> Result<bool> {
         let count = self.pending.len();
         for (name, statement) in std::mem::take(&mut self.pending) {
             let what = format!("grant the privileges of {name}");
-            match local.execute(Action::new(&what, SLOW), &statement).await {
+            match execute_one(local, Action::new(&what, SLOW), statement.as_bytes()).await {
                 Err(error) if error.is(NO_OBJECT) => self.pending.push((name, statement)),
-                result => result.map(drop)?,
+                result => drop(rejected.note(result)?),
             }
         }
         Ok(self.pending.len() < count)

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::accounts::Grants;
+use super::accounts::{self, Grants};
 use crate::{
-    catalog::{Catalog, Context, Object, ObjectKind, read},
+    catalog::{Catalog, Context, Object, ObjectKind, portable_sql_mode, read},
     compare::{Differences, match_tables},
     connection::{Action, Connection, SLOW},
     error::{Error, ErrorKind, Result, code},
@@ -13,34 +13,92 @@ use crate::{
     text::{find_unquoted, replace},
 };
 
-/// The SQL modes of MySQL 5.7 that later versions reject. A combination mode is stored together with its parts.
-const REMOVED_MODES: [&str; 11] = [
-    "DB2",
-    "MAXDB",
-    "MSSQL",
-    "MYSQL323",
-    "MYSQL40",
-    "NO_AUTO_CREATE_USER",
-    "NO_FIELD_OPTIONS",
-    "NO_KEY_OPTIONS",
-    "NO_TABLE_OPTIONS",
-    "ORACLE",
-    "POSTGRESQL",
-];
 /// The errors of a view whose tables do not exist yet, or whose definer lacks a privilege on them.
 const UNRESOLVED: &[u16] = &[code::NO_SUCH_TABLE, 1142, 1143, 1356, 1370];
 const FIX: &str = "change it on the source so that the target's version accepts it, or exclude its database";
+/// Maximum number of rejected definitions that an error names.
+const SHOWN_MAX: usize = 10;
 
-pub(super) async fn create_tables(local: &mut Connection, catalog: &Catalog, selection: &Selection) -> Result<()> {
+/// The definitions that the target has rejected, so that one attempt names them all.
+#[derive(Default)]
+pub(super) struct Rejected(Vec<Error>);
+
+impl Rejected {
+    /// Keeps the error of a rejected statement, and returns any other. Returns whether the statement succeeded.
+    pub(super) fn note<T>(&mut self, result: Result<T>) -> Result<bool> {
+        match result {
+            Ok(_) => Ok(true),
+            Err(error) if matches!(error.kind, ErrorKind::Statement | ErrorKind::Obstacle) => {
+                self.0.push(error);
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn require_none(&self) -> Result<()> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let shown = self.0.iter().take(SHOWN_MAX).zip(1..).map(|(error, number)| format!("({number}) {error}"));
+        let (count, shown) = (self.0.len(), Vec::from_iter(shown).join(" "));
+        Err(Error::new(ErrorKind::Statement, format!("the target rejects {count} of the source's statements: {shown}")))
+    }
+}
+
+/// Creates the accounts and all objects, and then drops the triggers, which must not act on the copied rows. Returns
+/// notes for the user.
+pub(super) async fn create_all(
+    local: &mut Connection,
+    catalog: &Catalog,
+    selection: &Selection,
+) -> Result<Vec<String>> {
+    let rejected = &mut Rejected::default();
+    let mut notes = accounts::create(local, &catalog.accounts, rejected).await?;
+    create_tables(local, catalog, rejected).await?;
+    for object in of_kinds(catalog, &[ObjectKind::Function, ObjectKind::Procedure]) {
+        rejected.note(create(local, catalog, object).await)?;
+    }
+    let mut grants = Grants::plan(local, &catalog.accounts).await?;
+    create_views(local, catalog, &mut grants, rejected).await?;
+    for object in of_kinds(catalog, &[ObjectKind::Trigger, ObjectKind::Event]) {
+        rejected.note(create(local, catalog, object).await)?;
+    }
+    rejected.require_none()?;
+    notes.extend(grants.finish(local).await?);
+    require_same_tables(local, catalog, selection).await?;
+    require_all_objects(local, catalog, selection).await?;
+    let drops =
+        Vec::from_iter(of_kinds(catalog, &[ObjectKind::Trigger]).iter().map(|it| target::drop_trigger(&it.name)));
+    local.batch(Action::new("drop the triggers for the time of the copy", SLOW), &drops).await?;
+    Ok(notes)
+}
+
+pub(super) async fn create_triggers(local: &mut Connection, catalog: &Catalog) -> Result<()> {
+    for object in of_kinds(catalog, &[ObjectKind::Trigger]) {
+        create(local, catalog, object).await?;
+    }
+    Ok(())
+}
+
+async fn create_tables(local: &mut Connection, catalog: &Catalog, rejected: &mut Rejected) -> Result<()> {
     for database in &catalog.databases {
         let what = format!("create database {}", database.name);
-        local.execute(Action::new(&what, SLOW), &database.definition).await.map_err(|error| error.with_fix(FIX))?;
+        rejected.note(local.execute(Action::new(&what, SLOW), &database.definition).await.map_err(with_fix))?;
     }
     for table in &catalog.tables {
         let what = format!("create table {}", table.name);
         let statements = [target::use_database(&table.name.database).as_bytes(), b"; ", &table.definition].concat();
-        local.execute(Action::new(&what, SLOW), statements).await.map_err(|error| error.with_fix(FIX))?;
+        rejected.note(local.execute(Action::new(&what, SLOW), statements).await.map_err(with_fix))?;
     }
+    Ok(())
+}
+
+fn with_fix(error: Error) -> Error {
+    error.with_fix(FIX)
+}
+
+async fn require_same_tables(local: &mut Connection, catalog: &Catalog, selection: &Selection) -> Result<()> {
     let (_, tables) = match_tables(catalog.tables.clone(), &read::tables(local, selection).await?);
     if !tables.is_empty() {
         let differences = Differences { tables, ..Differences::default() };
@@ -54,18 +112,16 @@ fn of_kinds<'a>(catalog: &'a Catalog, kinds: &[ObjectKind]) -> Vec<&'a Object> {
     catalog.objects.iter().filter(|object| kinds.contains(&object.kind)).collect()
 }
 
-pub(super) async fn create_routines(local: &mut Connection, catalog: &Catalog) -> Result<()> {
-    for object in of_kinds(catalog, &[ObjectKind::Function, ObjectKind::Procedure]) {
-        create(local, catalog, object).await?;
-    }
-    Ok(())
-}
-
 /// Views and grants depend on each other, so each pass executes those whose dependencies exist.
-pub(super) async fn create_views(local: &mut Connection, catalog: &Catalog, grants: &mut Grants<'_>) -> Result<()> {
+async fn create_views(
+    local: &mut Connection,
+    catalog: &Catalog,
+    grants: &mut Grants<'_>,
+    rejected: &mut Rejected,
+) -> Result<()> {
     let mut pending = of_kinds(catalog, &[ObjectKind::View]);
     loop {
-        let (granted, count, mut errors) = (grants.execute(local).await?, pending.len(), Vec::new());
+        let (granted, count, mut errors) = (grants.execute(local, rejected).await?, pending.len(), Vec::new());
         if pending.is_empty() {
             return Ok(());
         }
@@ -75,30 +131,20 @@ pub(super) async fn create_views(local: &mut Connection, catalog: &Catalog, gran
                     pending.push(view);
                     errors.push(error);
                 }
-                result => result?,
+                result => drop(rejected.note(result)?),
             }
         }
         if !granted && pending.len() == count {
             // A missing view is only the consequence of another error.
             errors.sort_by_key(|error| error.is(&[code::NO_SUCH_TABLE]));
-            return errors.into_iter().next().map_or(Ok(()), Err);
+            rejected.0.extend(errors);
+            return Ok(());
         }
     }
 }
 
-pub(super) async fn create_triggers_and_events(local: &mut Connection, catalog: &Catalog) -> Result<()> {
-    for object in of_kinds(catalog, &[ObjectKind::Trigger, ObjectKind::Event]) {
-        create(local, catalog, object).await?;
-    }
-    Ok(())
-}
-
 /// Fails if an object is missing, which happens if its character set cannot represent its name.
-pub(super) async fn require_all_objects(
-    local: &mut Connection,
-    catalog: &Catalog,
-    selection: &Selection,
-) -> Result<()> {
+async fn require_all_objects(local: &mut Connection, catalog: &Catalog, selection: &Selection) -> Result<()> {
     for kind in ObjectKind::ALL {
         let created = BTreeSet::from_iter(read::list(local, selection, kind).await?.iter().map(read::name));
         if let Some(object) = of_kinds(catalog, &[kind]).into_iter().find(|object| !created.contains(&object.name)) {
@@ -131,8 +177,8 @@ async fn create(local: &mut Connection, catalog: &Catalog, object: &Object) -> R
     }
     before.push(target::enter(&portable(&object.context)));
     let action = Action::new(&what, SLOW);
-    local.batch(action, &before).await.map_err(|error| error.with_fix(FIX))?;
-    let created = local.execute(action, definition).await.map_err(|error| error.with_fix(FIX));
+    local.batch(action, &before).await.map_err(with_fix)?;
+    let created = local.execute(action, definition).await.map_err(with_fix);
     // The character set must be restored before a statement with a name is sent.
     for statement in after.iter().filter(|_| !created.as_ref().is_err_and(|error| error.code.is_none())) {
         local.execute(action, statement).await?;
@@ -142,9 +188,8 @@ async fn create(local: &mut Connection, catalog: &Catalog, object: &Object) -> R
 
 /// Removes the SQL modes that the target lacks. UTC, the default of RDS, then needs no time zone tables.
 fn portable(context: &Context) -> Context {
-    let modes = context.sql_mode.split(',').filter(|mode| !REMOVED_MODES.contains(mode));
     let time_zone = if context.time_zone == "UTC" { "+00:00" } else { &context.time_zone };
-    Context { sql_mode: Vec::from_iter(modes).join(","), time_zone: time_zone.to_owned(), ..context.clone() }
+    Context { sql_mode: portable_sql_mode(&context.sql_mode), time_zone: time_zone.to_owned(), ..context.clone() }
 }
 
 /// Replaces the status in the output of `SHOW CREATE EVENT`.

@@ -5,10 +5,11 @@
 //! when the table is finished. DDL on a finished table then arrives by replication.
 //!
 //! A statement that waits for the guard makes all later users of the table wait too. The guard therefore watches for
-//! such a statement, and ends the snapshot in its favor.
+//! such a statement, and ends the snapshot in its favor. It also ends a copy that replication could not continue.
 
 use std::{collections::BTreeSet, time::Duration};
 
+use baton_core::model::gtid::GtidSet;
 use tokio::{
     sync::{mpsc, watch},
     time::timeout,
@@ -16,7 +17,7 @@ use tokio::{
 
 use crate::{
     catalog::{Table, TableName},
-    connection::{Action, BATCH, Connection, Endpoint, QUICK, SLOW},
+    connection::{Action, BATCH, Connection, Endpoint, QUICK, SLOW, STALL},
     error::{Error, ErrorKind, Result, code},
     sql::locks as sql,
 };
@@ -26,7 +27,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// MySQL searches its savepoints linearly, so tables share them beyond this number.
 const SAVEPOINTS_MAX: usize = 1000;
 
-const WATCH: Action<'static> = Action::new("keep the snapshot", QUICK);
+const WATCH: Action<'static> = Action::new("keep the snapshot", STALL);
 
 #[derive(Debug)]
 enum Message {
@@ -53,12 +54,14 @@ impl Releaser {
 }
 
 impl Guard {
-    /// Locks `tables`, which are given in the order in which they will be read.
+    /// Locks `tables`, which are given in the order in which they will be read. The snapshot fails as soon as the server
+    /// purges a transaction that `needs_logs_after` lacks.
     pub(super) async fn hold(
         endpoint: &Endpoint<'_>,
         server_uuid: &str,
         tables: &[Table],
         workers: &[Connection],
+        needs_logs_after: Option<GtidSet>,
     ) -> Result<Self> {
         let group = |tables: &[Table]| Vec::from_iter(tables.iter().map(|table| table.name.clone()));
         let held = Vec::from_iter(tables.rchunks(tables.len().div_ceil(SAVEPOINTS_MAX).max(1)).map(group));
@@ -73,7 +76,9 @@ impl Guard {
         probe.execute(WATCH, sql::PREPARE_PROBE).await?;
         let ((messages, inbox), (report, outcome)) = (mpsc::unbounded_channel(), watch::channel(None));
         let workers = workers.iter().map(|worker| worker.id).collect();
-        tokio::spawn(Task { holder, probe, held, finished: BTreeSet::new(), workers, inbox }.run(report));
+        tokio::spawn(
+            Task { holder, probe, held, finished: BTreeSet::new(), workers, needs_logs_after, inbox }.run(report),
+        );
         Ok(Self { messages, outcome })
     }
 
@@ -110,6 +115,7 @@ struct Task {
     finished: BTreeSet<TableName>,
     /// Connection IDs of the snapshot's sessions.
     workers: Vec<u64>,
+    needs_logs_after: Option<GtidSet>,
     inbox: mpsc::UnboundedReceiver<Message>,
 }
 
@@ -121,7 +127,12 @@ impl Task {
         self.holder.close().await;
         // A running query keeps its metadata lock even after the client has gone.
         for id in self.workers.into_iter().filter(|_| aborted) {
-            if self.probe.execute(WATCH, sql::kill(id)).await.is_err_and(|error| error.code.is_none()) {
+            if self
+                .probe
+                .execute(Action::new("end a session", QUICK), sql::kill(id))
+                .await
+                .is_err_and(|error| error.code.is_none())
+            {
                 break;
             }
         }
@@ -146,9 +157,21 @@ impl Task {
                 );
                 return Err(Error::new(ErrorKind::SchemaChanged, message));
             }
-            let waiters = self.holder.last(WATCH, &[sql::WAITERS]).await?.number(0);
-            blocking = if waiters > 0 { self.find_blocking().await? } else { None };
+            let mut results = self.holder.batch(WATCH, &[sql::WAITERS, sql::PURGED]).await?.into_iter();
+            let [waiters, purged] = [(); 2].map(|()| results.next().unwrap_or_default());
+            self.require_logs(&purged.into_iter().next().unwrap_or_default().gtids(0)?)?;
+            let statements = String::from_iter(waiters.iter().map(|record| record.text(0) + " "));
+            blocking = if waiters.is_empty() { None } else { self.find_blocking(&statements).await? };
         }
+    }
+
+    fn require_logs(&self, purged: &GtidSet) -> Result<()> {
+        if self.needs_logs_after.as_ref().is_none_or(|position| position.contains(purged)) {
+            return Ok(());
+        }
+        let message = "the source has purged binary logs that it wrote during the copy, so replication could not continue \
+            it; make the source keep its binary logs longer, or use more workers";
+        Err(Error::new(ErrorKind::Obstacle, message))
     }
 
     async fn release(&mut self) -> Result<()> {
@@ -163,8 +186,12 @@ impl Task {
 
     /// Returns a held table for which an exclusive request has waited a second. Only such a request can make a reader
     /// of a held table wait, so unrelated waits do not end the snapshot.
-    async fn find_blocking(&mut self) -> Result<Option<TableName>> {
-        let tables = Vec::from_iter(self.held.iter().flatten());
+    ///
+    /// Testing all tables can take long, so those that the waiting `statements` name come first.
+    async fn find_blocking(&mut self, statements: &str) -> Result<Option<TableName>> {
+        let words = BTreeSet::from_iter(statements.split(|c: char| !c.is_alphanumeric() && !"_$".contains(c)));
+        let mut tables = Vec::from_iter(self.held.iter().flatten());
+        tables.sort_by_cached_key(|table| [&table.name, &table.database].map(|name| !words.contains(name.as_str())));
         for tables in tables.chunks(BATCH) {
             let statements = Vec::from_iter(tables.iter().map(|table| sql::touch(table)));
             let mut answered = Vec::new();

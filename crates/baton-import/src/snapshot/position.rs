@@ -31,6 +31,8 @@ const UNLOCKED_ATTEMPTS: u32 = 3;
 /// Time for which a lock request can queue other sessions. Opening each table adds [`WAIT_PER_TABLE`].
 const WAIT: Duration = Duration::from_millis(500);
 const WAIT_PER_TABLE: Duration = Duration::from_micros(500);
+/// Time after which the source ends the idle session that holds the lock, as [`sql::PREPARE_LOCKER`] sets it.
+const HOLD_MAX: Duration = Duration::from_secs(3);
 /// Pause after the first round, in which the queued sessions catch up. It grows with each round.
 const PAUSE: Duration = Duration::from_millis(750);
 
@@ -49,6 +51,15 @@ struct Reading {
     quiet: bool,
     /// Whether an XA transaction was prepared. `None` if the account lacks `XA_RECOVER_ADMIN`.
     prepared: Option<bool>,
+}
+
+fn wait_max(tables: usize) -> Duration {
+    WAIT + WAIT_PER_TABLE * u32::try_from(tables).unwrap_or(u32::MAX)
+}
+
+/// Returns the longest time for which one attempt to lock this many tables delays other sessions.
+pub(crate) fn lock_time_max(tables: usize) -> Duration {
+    wait_max(tables) + HOLD_MAX
 }
 
 pub(super) async fn prove(
@@ -105,7 +116,7 @@ async fn start_locked(
     tables: &[Table],
     mode: &str,
 ) -> Result<Option<Reading>> {
-    let wait = WAIT + WAIT_PER_TABLE * u32::try_from(tables.len()).unwrap_or(u32::MAX);
+    let wait = wait_max(tables.len());
     let action = Action::new("lock the tables", wait + QUICK);
     locker.execute(action, sql::PREPARE_LOCKER).await?;
     match timeout(wait, locker.execute(action, sql::lock(tables, mode))).await {

@@ -105,9 +105,18 @@ pub(crate) fn table_ids(version: Version) -> String {
 pub(crate) const DDL_COUNTERS: &str = "SHOW GLOBAL STATUS WHERE Variable_name REGEXP \
     '^Com_((create|alter|drop|rename)_(db|view|function|procedure|trigger|event|user|role)|rename_table|grant|revoke)'";
 
-/// The last column is 1 if the account has a secondary password.
-pub(crate) const ACCOUNTS: &str = "SELECT User, Host, plugin, account_locked \
+pub(crate) const HISTOGRAMS: &str = "SELECT SCHEMA_NAME, TABLE_NAME, COLUMN_NAME, \
+    HISTOGRAM->>'$.\"number-of-buckets-specified\"' FROM information_schema.COLUMN_STATISTICS";
+
+/// The last two columns are 1 if the account needs neither a password nor a certificate, and if it has a secondary
+/// password.
+pub(crate) const ACCOUNTS: &str = "SELECT User, Host, plugin, account_locked, \
+    IFNULL(authentication_string, '') = '' AND ssl_type IN ('', 'ANY') \
     /*!80014 , JSON_CONTAINS_PATH(User_attributes, 'one', '$.additional_password') */ FROM mysql.user ORDER BY User, Host";
+/// The last two columns list the privileges on the column, and on its whole table.
+pub(crate) const COLUMN_PRIVILEGES: &str = "SELECT User, Host, Db, Table_name, Column_name, c.Column_priv, Table_priv \
+    FROM mysql.columns_priv c LEFT JOIN mysql.tables_priv USING (User, Host, Db, Table_name) \
+    WHERE c.Column_priv <> '' ORDER BY 1, 2, 3, 4, 5";
 pub(crate) const DEFAULT_ROLES: &str =
     "SELECT USER, HOST, DEFAULT_ROLE_USER, DEFAULT_ROLE_HOST FROM mysql.default_roles ORDER BY 1, 2, 3, 4";
 

@@ -28,12 +28,14 @@ pub(crate) fn lock(tables: &[Table], mode: &str) -> String {
 }
 
 /// Like [`PREPARE_LOCKER`], for the session that holds metadata locks during a whole copy.
-pub(crate) const PREPARE_GUARD: &str = "SET SESSION lock_wait_timeout = 1, wait_timeout = 30";
-pub(crate) const PREPARE_PROBE: &str = "SET SESSION lock_wait_timeout = 1, wait_timeout = 604800";
+pub(crate) const PREPARE_GUARD: &str = "SET SESSION lock_wait_timeout = 1, wait_timeout = 300";
+pub(crate) const PREPARE_PROBE: &str = "SET SESSION lock_wait_timeout = 1";
 pub(crate) const BEGIN: &str = "START TRANSACTION READ ONLY";
 pub(crate) const END: &str = "ROLLBACK";
-pub(crate) const WAITERS: &str =
-    "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock'";
+/// Selects the start of the statements that have waited longest for a metadata lock.
+pub(crate) const WAITERS: &str = "SELECT LEFT(INFO, 1000) FROM information_schema.PROCESSLIST \
+    WHERE STATE = 'Waiting for table metadata lock' ORDER BY TIME DESC LIMIT 20";
+pub(crate) const PURGED: &str = "SELECT @@global.gtid_purged";
 
 /// Takes the shared metadata lock of a table until the transaction ends.
 pub(crate) fn touch(table: &TableName) -> String {

@@ -1,12 +1,14 @@
 //! Statements that prepare a session and read the server's configuration.
 
 use baton_core::model::version::Version;
+use baton_mysql::dialect::quote;
 
 /// Makes results independent of the server's configuration, and turns off their conversion to another character set.
 /// Without `information_schema_stats_expiry = 0`, reading table sizes would write to the server's statistics cache.
-/// `net_write_timeout` limits how long a query keeps its metadata lock after the link has broken.
+/// `net_write_timeout` limits how long a query keeps its metadata lock after the link has broken. A worker is idle while
+/// the definitions are created.
 pub(crate) const PREPARE: &str = "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION', \
-    character_set_results = binary, max_execution_time = 0, net_write_timeout = 120, net_read_timeout = 900, \
+    character_set_results = binary, max_execution_time = 0, net_write_timeout = 300, net_read_timeout = 900, wait_timeout = 604800, \
     sql_quote_show_create = 1, sql_auto_is_null = 0, lock_wait_timeout = 10 \
     /*!80003 , information_schema_stats_expiry = 0 */ /*!80017 , print_identified_with_as_hex = 1 */ \
     /*!80030 , show_gipk_in_create_table_and_information_schema = 1 */";
@@ -16,6 +18,9 @@ pub(crate) const IDENTITY: &str = "SELECT CONNECTION_ID(), @@global.server_uuid"
 /// Three statements, so that the server reads the values in this order.
 pub(crate) const STATE: &str = "SELECT @@global.read_only OR @@global.innodb_read_only, @@global.super_read_only; \
     SELECT @@global.gtid_owned; SELECT @@global.gtid_executed, @@global.gtid_purged";
+
+pub(crate) const NOTHING: &str = "DO 0";
+pub(crate) const ONE_MEGABYTE: &str = "SELECT REPEAT('x', 1000000)";
 
 pub(crate) const VARIABLES: &str = "SHOW GLOBAL VARIABLES";
 /// Lists the privileges of the session, including those of its active roles.
@@ -36,4 +41,47 @@ pub(crate) fn binary_log_status(version: Version) -> &'static str {
 
 pub(crate) fn replica_status(version: Version) -> &'static str {
     if version.has_replica_words() { "SHOW REPLICA STATUS" } else { "SHOW SLAVE STATUS" }
+}
+
+/// Marks a session that only watches the source. The application may use the same account.
+pub(crate) const MARK_SESSION: &str = "DO GET_LOCK(CONCAT('baton.import.', CONNECTION_ID()), 0)";
+
+/// Three statements: the replication channels, whether anything else shows another writable server, and the number of
+/// Galera nodes. `performance_schema` is empty if it is off, but only it shows every channel of Group Replication.
+pub(crate) fn upstream(version: Version) -> String {
+    format!(
+        "{}; SELECT @@global.innodb_read_only OR EXISTS (SELECT 1 FROM \
+         performance_schema.replication_connection_configuration WHERE HOST <> ''); \
+         SHOW GLOBAL STATUS WHERE Variable_name = 'wsrep_cluster_size'",
+        replica_status(version)
+    )
+}
+
+/// Three statements: the users of the clients' sessions, and those with whose privileges routines and events run;
+/// each account with whether it is locked, may write despite `read_only`, and is a mandatory role; and each
+/// granted role with its grantee.
+pub(crate) fn privileged(version: Version) -> String {
+    let (dynamic, mandatory, roles) = match version.series() {
+        (5, 7) => ("0", "0", "SELECT 1 FROM DUAL WHERE 0"),
+        _ => (
+            "(User, Host) IN (SELECT USER, HOST FROM mysql.global_grants WHERE PRIV = 'CONNECTION_ADMIN')",
+            "User <> '' AND LOCATE(CAST(User AS BINARY), CAST(@@global.mandatory_roles AS BINARY)) > 0",
+            "SELECT FROM_USER, FROM_HOST, TO_USER, TO_HOST FROM mysql.role_edges",
+        ),
+    };
+    let definer = "CAST(LEFT(DEFINER, CHAR_LENGTH(DEFINER) - LOCATE('@', REVERSE(DEFINER))) AS BINARY)";
+    format!(
+        "SELECT CAST(USER AS BINARY) FROM information_schema.PROCESSLIST WHERE COMMAND NOT LIKE 'Binlog Dump%' \
+         AND NOT IS_USED_LOCK(CONCAT('baton.import.', ID)) <=> ID \
+         UNION SELECT {definer} FROM information_schema.ROUTINES WHERE SECURITY_TYPE = 'DEFINER' \
+         AND ROUTINE_SCHEMA NOT IN ('mysql', 'sys') \
+         UNION SELECT {definer} FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND @@global.event_scheduler = 'ON'; \
+         SELECT User, Host, account_locked = 'Y', Super_priv = 'Y' OR {dynamic}, {mandatory} FROM mysql.user; {roles}"
+    )
+}
+
+/// Lists events as file, position, type, server ID, end position and description. The session must have
+/// `NO_BACKSLASH_ESCAPES`.
+pub(crate) fn events(file: &str, position: u64, limit: usize) -> String {
+    format!("SHOW BINLOG EVENTS IN {} FROM {position} LIMIT {limit}", quote(file))
 }

@@ -3,8 +3,11 @@
 use baton_core::model::version::Version;
 use baton_mysql::dialect::identifier;
 
-use super::{account, join, literal};
-use crate::{accounts::AccountName, catalog::Context};
+use super::{account, join, literal, qualified};
+use crate::{
+    accounts::AccountName,
+    catalog::{Context, Table, TableName},
+};
 
 /// A crash while the redo log is off makes the data directory unusable. An interrupted copy is discarded anyway.
 pub(crate) const DISABLE_REDO_LOG: &str = "ALTER INSTANCE DISABLE INNODB REDO_LOG";
@@ -24,7 +27,7 @@ pub(crate) fn prepare(source: Version) -> String {
     format!(
         "SET SESSION sql_log_bin = 0, foreign_key_checks = 0, unique_checks = 0, innodb_strict_mode = 0, sql_notes = 0, \
          explicit_defaults_for_timestamp = 1, sql_require_primary_key = 0, lock_wait_timeout = 600, \
-         innodb_lock_wait_timeout = 600, wait_timeout = 604800, default_collation_for_utf8mb4 = {collation} \
+         innodb_lock_wait_timeout = 600, default_collation_for_utf8mb4 = {collation} \
          /*!80030 , sql_generate_invisible_primary_key = 0 */ /*!80400 , restrict_fk_on_non_standard_key = 0 */"
     )
 }
@@ -60,4 +63,34 @@ pub(crate) fn create_locked_user(name: &AccountName) -> String {
 
 pub(crate) fn set_default_roles(name: &AccountName, roles: &[&AccountName]) -> String {
     format!("ALTER USER {} DEFAULT ROLE {}", account(name), join(roles.iter().map(|role| account(role))))
+}
+
+pub(crate) fn lock_user(name: &AccountName) -> String {
+    format!("ALTER USER {} ACCOUNT LOCK", account(name))
+}
+
+/// Grants the privileges in two values of MySQL's grant tables: those on the column, and those on its whole table.
+/// Each gets its own statement, because MySQL keeps the privileges of a dropped column.
+pub(crate) fn grant_on_column(to: &AccountName, table: &TableName, column: &str, privileges: [&str; 2]) -> Vec<String> {
+    let [on_column, on_table] = privileges.map(|set| {
+        let is_name = |name: &&str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphabetic() || c == ' ');
+        Vec::from_iter(set.split(',').filter(is_name).map(str::to_uppercase))
+    });
+    let on_column = on_column.into_iter().map(|name| format!("{name} ({})", identifier(column)));
+    let on_table = on_table.into_iter().map(|name| if name == "GRANT" { "GRANT OPTION".to_owned() } else { name });
+    let lists = [join(on_column), join(on_table)].into_iter().filter(|list| !list.is_empty());
+    lists.map(|list| format!("GRANT {list} ON {} TO {}", qualified(table), account(to))).collect()
+}
+
+pub(crate) fn drop_trigger(name: &TableName) -> String {
+    format!("DROP TRIGGER IF EXISTS {}", qualified(name))
+}
+
+/// Builds the statements that compute the index statistics and the histograms of a table.
+pub(crate) fn analyze(table: &Table) -> impl Iterator<Item = String> {
+    let statement = format!("ANALYZE TABLE {}", qualified(&table.name));
+    let histogram = |(column, buckets): &(String, u64)| {
+        format!("{statement} UPDATE HISTOGRAM ON {} WITH {} BUCKETS", identifier(column), (*buckets).clamp(1, 1024))
+    };
+    Vec::from_iter(table.histograms.iter().map(histogram)).into_iter().chain([statement])
 }

@@ -4,7 +4,9 @@ use baton_backup::{Kind, Result, protocol::RestoreOrder};
 use baton_core::instances::{protocol::Accounts, settings::Config};
 use baton_mysql::dialect::instance::offline::{PREPARED, REDO_LOG};
 
-use super::super::{accounts, assemble::Assembly, engines, events, manager::Manager, offline::Offline, options};
+use super::super::{
+    accounts, assemble::Assembly, engines, events, manager::Manager, offline::Offline, options, statistics,
+};
 
 const SCHEDULER: &str = "event_scheduler";
 
@@ -27,6 +29,7 @@ pub(super) async fn run(
     }
     let heading = "these XA transactions are prepared, and lock their rows until XA COMMIT or XA ROLLBACK names them";
     notes.extend(engines::list(heading, &prepared(&mut server).await?));
+    statistics::refresh(&mut server.sql).await?;
     replace_accounts(&mut server, &order.request.accounts).await?;
     if server.sql.rows(REDO_LOG).await?.concat().last().is_none_or(|enabled| enabled != "ON") {
         return Err(Kind::LocalFailure.error("the redo log of the restored server is disabled"));

@@ -1,5 +1,6 @@
 //! The parts of `spec.import` that differ from a standby. They call `baton-import`.
 
+mod check;
 mod compare;
 mod copy;
 mod reading;
@@ -8,8 +9,8 @@ use baton_import::{Selection, Source};
 
 pub(super) use self::{
     compare::run as compare,
-    copy::run as copy,
-    reading::{Reader, Remains},
+    copy::{Failure, run as copy},
+    reading::{Reader, Remains, Request},
 };
 use baton_backup::{protocol::Server, standby::Import};
 use baton_core::{instances::protocol::CloneRequest, model::gtid::GtidSet};

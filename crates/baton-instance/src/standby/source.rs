@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout};
 use super::{
     super::manager::Manager,
     current,
-    import::{Reader, Remains},
+    import::{Reader, Remains, Request},
     pause, phase, report,
 };
 
@@ -110,7 +110,10 @@ async fn watch_server(manager: &Manager) -> Infallible {
         let (order, began) = (current(&mut orders).await, Instant::now());
         let reading = match &order.server {
             Some(login) => {
-                let import = order.import.is_some().then_some(&mut import);
+                let (phase, executed) =
+                    (phase(&order).filter(|_| order.is_head), report(manager, |it| it.executed.clone()));
+                let request = order.import.as_ref().map(|import| Request { import, phase, executed });
+                let import = request.map(|request| (&mut import, request));
                 Some(within(Box::pin(read_server(login, &mut session, import)), &login.donor).await)
             }
             None => None,
@@ -167,6 +170,7 @@ fn publish(
             && if order.repository.is_some() { seen.has_no_archive } else { order.server.is_some() };
         report(manager, |it| {
             (it.source, it.source_failure, it.checked, it.source_is_absent) = (source, failure, checked, is_absent);
+            it.waits_for.clone_from(&seen.remains.doubt);
         });
     });
 }
@@ -186,7 +190,7 @@ fn is_primary(side: Option<&Side>) -> bool {
 async fn read_server(
     login: &CloneRequest,
     kept: &mut Option<(CloneRequest, Session)>,
-    import: Option<&mut Reader>,
+    import: Option<(&mut Reader, Request<'_>)>,
 ) -> Reading {
     let failed = |why: String| {
         let why = SqlError::other(why).without(&login.user, &login.password);
@@ -198,13 +202,17 @@ async fn read_server(
             let (address, options) = Server(login.clone()).login().map_err(failed)?;
             let hints = ConnectionHints::default();
             let connect = Session::connect(&address, &options, &hints, "baton/standby", STEP_MS);
-            Box::pin(connect).await.map_err(|error| failed(error.to_string()))?
+            let mut session = Box::pin(connect).await.map_err(|error| failed(error.to_string()))?;
+            if import.is_some() {
+                baton_import::mark_session(&mut session).await.map_err(|error| failed(error.message))?;
+            }
+            session
         }
     };
     let until_us = Timestamp::now().as_microsecond();
     let (offer, side) = match import {
-        Some(reader) => {
-            let [purged, gtids] = reader.read(&mut session).await.map_err(failed)?;
+        Some((reader, request)) => {
+            let [purged, gtids] = reader.read(&mut session, request).await.map_err(failed)?;
             (Offer { purged, gtids, ..Offer::default() }, None)
         }
         None => read_side(&mut session).await.map_err(failed)?,

@@ -16,7 +16,7 @@ use self::{
     backups::{Backup, Repository, Restore, TestRestore},
     instances::{Load, Restart, Rollout, Sql},
     operator::{Logs, Recover, Report, Topology},
-    standby::{Promote, Recopy, Side},
+    standby::{CheckImport, Promote, Recopy, Side},
 };
 use crate::{Output, Wait, ack, failover, maintenance, pause, status, switchover};
 
@@ -77,6 +77,10 @@ pub(super) enum Command {
     Rollout(Rollout),
     /// Restart the instances one at a time, with one switchover, and print the progress.
     Restart(Restart),
+    /// Print the obstacles, differences and expected duration of an import.
+    ///
+    /// Create the cluster with spec.import.dryRun to get them before any row is read.
+    CheckImport(CheckImport),
     /// Make a standby or an import writable, once its source has stopped its writes.
     Promote(Promote),
     /// Stop the writes of the primary side, and make it the standby of the other side.

@@ -9,7 +9,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Change the primary", &["switchover", "failover", "recover", "promote", "demote"]),
     ("Control the automation", &["pause", "resume", "maintenance", "ack", "hooks"]),
     ("Connect", &["sql", "load", "port-forward"]),
-    ("Manage instances", &["rollout", "restart", "rotate-passwords", "recopy"]),
+    ("Manage instances", &["rollout", "restart", "rotate-passwords", "check-import", "recopy"]),
     ("Back up and restore", &["backup", "restore", "test-restore", "find-drop", "find-changes", "repository"]),
     ("Set up", &["completion"]),
 ];

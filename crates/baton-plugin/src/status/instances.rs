@@ -39,6 +39,10 @@ pub(super) fn rollout(cluster: &MysqlCluster, now: Timestamp) -> String {
     if !services.is_empty() {
         text += &format!("Services: {services}\n");
     }
+    if !rollout.inherited_options.is_empty() {
+        let options = rollout.inherited_options.iter().map(|(name, value)| format!("{name}={value}"));
+        text += &format!("Inherited options: {}\n", Vec::from_iter(options).join(" "));
+    }
     let claims: String = rollout.retained_claims.iter().map(|one| format!("{}: {}\n", one.name, one.reason)).collect();
     if !claims.is_empty() {
         text += &format!("Retained PersistentVolumeClaims, to inspect and delete:\n{}", indented(&claims));

@@ -16,7 +16,7 @@ use crate::{
         standby::{
             feed,
             report::{Obstacle, Reason, Report, Route},
-            side::{Phase, Side},
+            side::{Phase, Side, Term},
         },
     },
     k8s::conditions::DesiredCondition,
@@ -212,32 +212,46 @@ impl Gauge {
             () if spec.is_import() && status.compared.is_none() => {
                 Reason::Comparing.because("the data is compared with the source once it has caught up")
             }
-            () if spec.is_import() && side.wants_primary && !report.finished => Reason::SourceWritable
-                .because("the promotion waits until the source has read_only on, commits nothing more, and has no \
-                 transaction with uncommitted changes; if it still waits after you have set read_only, turn \
-                 innodb_status_output_locks off, and end the transactions that information_schema.INNODB_TRX and \
-                 XA RECOVER list; if the source is a replica, stop its primary's writes, let it catch up, and run \
-                 RESET REPLICA ALL or promote it"),
+            () if spec.is_import() && side.wants_primary && !report.finished => {
+                Reason::SourceWritable.because(format!(
+                    "the promotion waits: {}",
+                    report
+                        .waits_for
+                        .as_deref()
+                        .unwrap_or("the source must have read_only on, and all its transactions must arrive")
+                ))
+            }
             () if side.phase == Phase::Promoting => {
                 Reason::ChangingSides.because(inputs.finished(side).err().unwrap_or_else(|| "promoting".to_owned()))
             }
-            () if peer.is_some_and(|peer| peer.term.number == side.term.number && peer.term.holder == side.id) && !side.holds_term() => {
+            () if peer.is_some_and(|peer| peer.term.number == side.term.number && peer.term.holder == side.id)
+                && !side.holds_term() =>
+            {
                 Reason::BothStandby.because(format!(
                     "both sides were primaries, and both were demoted; on the side whose writes are to be kept, \
                      set role Primary, and {accept}"
                 ))
             }
-            () if side.wants_primary => Reason::SourceWritable.because(format!(
-                "the other side is the primary; to change the sides, set role Standby there; to stay a standby, set it here; \
-                 if the other side is lost, {accept}"
-            )),
-            () if is_idle => Reason::BothStandby.because("neither side accepts writes; set role Primary on one of them"),
-            () if report.current_us.is_none() => Reason::Lagging.because("the head is catching up with the source"),
-            () if self.lag_s > Some(spec.max_lag_s()) => {
-                Reason::Lagging.because("the lag exceeds maxLag; check the source's condition Archiving, and this side's load")
+            () if side.wants_primary => Reason::SourceWritable
+                .because(format!("{}; if the other side is lost, {accept}", advise_second_primary(&side.term))),
+            () if is_idle => {
+                Reason::BothStandby.because("neither side accepts writes; set role Primary on one of them")
             }
+            () if report.current_us.is_none() => Reason::Lagging.because("the head is catching up with the source"),
+            () if self.lag_s > Some(spec.max_lag_s()) => Reason::Lagging
+                .because("the lag exceeds maxLag; check the source's condition Archiving, and this side's load"),
             () => return Ok(("Following", format!("following the source{route}{warning}"))),
         })
+    }
+}
+
+/// Returns the advice for a side that asks for the primary role while the other side holds `term`.
+fn advise_second_primary(term: &Term) -> &'static str {
+    match term.number > 1 && term.gtids.is_none() {
+        true => "the other side has replaced this one as the primary, so set role Standby here",
+        false => {
+            "the other side is the primary; to change the sides, set role Standby there; to stay a standby, set it here"
+        }
     }
 }
 
@@ -288,8 +302,8 @@ fn unavailable(message: &str) -> Obstacle {
 }
 
 fn copying(inputs: &Inputs<'_>, rollout: Option<&RolloutStatus>) -> Obstacle {
-    let reported =
-        inputs.reports().find_map(|report| report.obstacle.clone().filter(|it| it.reason == Reason::CopyFailed));
+    let is_of_copy = |it: &Obstacle| matches!(it.reason, Reason::CopyFailed | Reason::DryRun);
+    let reported = inputs.reports().find_map(|report| report.obstacle.clone().filter(is_of_copy));
     let problem = rollout.and_then(|it| it.problem.as_ref()).map(|it| Reason::CopyFailed.because(&it.message));
     reported.or(problem).unwrap_or_else(|| Reason::Copying.because("copying the source; see status.rollout.progress"))
 }
@@ -370,5 +384,12 @@ mod tests {
     fn late_writes_on_the_source_stay_reported_in_a_stopped_cluster() {
         assert_eq!(reason_when_stopped("SourceWritable"), "SourceWritable");
         assert_eq!(reason_when_stopped("Imported"), STOPPED);
+    }
+
+    #[test]
+    fn replaced_side_is_not_advised_to_demote_the_other() {
+        let advice = |number, gtids| advise_second_primary(&Term { number, holder: "other".to_owned(), gtids });
+        assert!(advice(2, None).ends_with("set role Standby here"));
+        assert!([advice(1, None), advice(2, Some(transactions(1, 5)))].iter().all(|it| it.contains("Standby there")));
     }
 }

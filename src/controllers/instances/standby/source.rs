@@ -105,7 +105,7 @@ pub(in super::super) struct Routes {
     server: Option<CloneRequest>,
     skip_gtids: GtidSet,
     /// The reason why a part of the spec cannot be used.
-    pub(super) problem: Option<String>,
+    pub(in super::super) problem: Option<String>,
 }
 
 impl Routes {
@@ -120,6 +120,8 @@ impl Routes {
             compares: cluster.status.standby.as_ref().is_none_or(|status| status.compared.is_none()),
             compares_for_promotion: spec.promote && !spec.skip_databases.is_empty(),
             accepts_loss: spec.accept_data_loss,
+            writers_stopped: spec.writers_stopped,
+            dry_run: spec.dry_run,
         };
         Order { import: Some(import), ..order }
     }

@@ -121,10 +121,20 @@ pub struct Import {
     #[schemars(range(min = 1, max = 64))]
     pub workers: Option<u32>,
 
+    /// If true, Baton checks the source and tries all its definitions, accounts and grants, but reads no row. The result is
+    /// in the condition StandbyReady and in status.standby.findings. No effect after the copy. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+
     /// If true, the cluster becomes writable once the data has been compared, the source is read-only and all of its
     /// transactions have arrived. That ends the import for good. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub promote: bool,
+
+    /// If true, you declare that no client writes to the source or to a server that it replicates from. promote then does
+    /// not need read_only, and ignores the sessions of privileged accounts. All other checks stay. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writers_stopped: bool,
 
     /// If true, promote waits neither for the source nor for the comparison. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -186,6 +196,11 @@ pub struct StandbyStatus {
     /// The export of the transactions that only this side had, as INSTANCE:PATH.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<String>,
+
+    /// Results of the check of an import: the size and expected duration of the copy, and each way in which the cluster
+    /// differs from the source. At most 64. Obstacles are in the condition StandbyReady.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<String>,
 
     /// Outcome of the comparison of an import, if the data was equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -57,6 +57,15 @@ pub fn reset_manager(password: &Password) -> String {
     [("localhost", "ALL", " WITH GRANT OPTION"), ("127.0.0.1", export, "")].map(reset).concat()
 }
 
+/// Selects the text that [`publish_inherited`] has stored. It returns no row on a server that Baton does not run.
+pub const INHERITED: &str = "SELECT User_attributes->>'$.metadata.batonInherited' FROM mysql.user \
+    WHERE User = 'baton_manager' AND Host = 'localhost'";
+
+/// Builds the statement of `--init-file` that shows the server's inherited options to every recipient of a clone.
+pub fn publish_inherited(base64: &str) -> String {
+    format!("ALTER USER '{MANAGER}'@'localhost' ATTRIBUTE '{{\"batonInherited\": \"{base64}\"}}';\n")
+}
+
 /// Builds the statements of `--init-file` that reset the operator and replication accounts on this server only.
 pub fn reset_locally(accounts: &[Account]) -> String {
     let reset = |account: &Account| {

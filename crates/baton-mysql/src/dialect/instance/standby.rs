@@ -27,11 +27,6 @@ pub const SOURCE_STALLED: &str = "SELECT @@global.server_uuid, COUNT(*) > 0 FROM
     performance_schema.replication_connection_status c JOIN performance_schema.replication_applier_status a \
     USING (CHANNEL_NAME) WHERE CHANNEL_NAME = '' AND (c.SERVICE_STATE <> 'ON' OR a.SERVICE_STATE <> 'ON')";
 
-/// Selects whether a source is a replica. Its `read_only` then does not show that its primary has stopped, even while
-/// its replication is stopped.
-pub const SOURCE_REPLICATES: &str =
-    "SELECT COUNT(*) > 0 FROM performance_schema.replication_connection_configuration WHERE HOST <> ''";
-
 /// Selects whether the server is free to follow the source, that is read-only and no replica within its cluster, and
 /// its `gtid_executed`.
 pub const LOCAL: &str = "SELECT @@global.read_only AND NOT EXISTS (SELECT 1 FROM \

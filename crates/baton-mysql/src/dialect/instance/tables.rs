@@ -1,4 +1,4 @@
-//! Statements that convert tables to InnoDB.
+//! Statements that convert tables to InnoDB, and that compute their statistics.
 
 use super::accounts::MANAGER;
 use crate::dialect::{identifier, quote};
@@ -125,4 +125,18 @@ impl Table {
     fn filter(&self, prefix: &str, column: &str) -> String {
         format!("WHERE {prefix}_SCHEMA = {} AND {prefix}_{column} = {}", quote(&self.schema), quote(&self.name))
     }
+}
+
+/// Makes `information_schema` show the current statistics of the tables.
+pub const CURRENT_STATISTICS: &str = "SET SESSION information_schema_stats_expiry = 0";
+/// Selects the quoted name of each table whose statistics may be outdated: it has changed since the server's
+/// start, or counts as empty.
+pub const TO_ANALYZE: &str = "SELECT /*+ MAX_EXECUTION_TIME(86400000) */ \
+    CONCAT('`', REPLACE(TABLE_SCHEMA, '`', '``'), '`.`', REPLACE(TABLE_NAME, '`', '``'), '`') \
+    FROM information_schema.TABLES WHERE ENGINE = 'InnoDB' AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'baton') \
+    AND (UPDATE_TIME IS NOT NULL OR TABLE_ROWS = 0)";
+
+/// Builds the statement that computes the statistics of a table on this server. The name must be quoted.
+pub fn analyze(table: &str) -> String {
+    format!("ANALYZE NO_WRITE_TO_BINLOG TABLE {table}")
 }

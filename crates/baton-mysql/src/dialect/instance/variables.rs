@@ -2,6 +2,8 @@
 
 use crate::dialect::{identifier, quote};
 
+/// Lists the name and the value of every variable.
+pub const ALL: &str = "SHOW GLOBAL VARIABLES";
 /// Lists the warnings of the last statement, with the error number in the second column.
 pub const WARNINGS: &str = "SHOW WARNINGS";
 

@@ -118,6 +118,12 @@ pub struct RolloutStatus {
     /// them. Baton deletes one that has no confirmed commit of its own within a week.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retained_claims: Vec<RetainedClaim>,
+
+    /// MySQL options that came with the data, from an import, a backup or a clone. spec.instances.config overrides those
+    /// that can be changed.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub inherited_options: BTreeMap<String, String>,
 }
 
 /// One version of the settings that a rolling update changes.
