@@ -3,6 +3,7 @@
 # Zig compiles the C code of ring, zstd and mimalloc, and links.
 #
 # usage: dev/cross.sh OS-ARCH [CARGO ARGUMENTS...]   for example: darwin-arm64 --package baton-plugin
+#        dev/cross.sh OS-ARCH test [ARGUMENTS...]    runs `cargo test`; another architecture needs qemu-user-static
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=dev/lib.sh
@@ -52,6 +53,8 @@ if [[ $target == *darwin ]]; then
   frameworks="$(artifact frameworks "$(hash_of Cargo.lock)" "describing the frameworks of macOS" describe_frameworks)"
   export RUSTFLAGS="${RUSTFLAGS:-} -L framework=$frameworks"
 fi
+
+[ "${1:-}" != test ] || exec cargo-zigbuild test --locked --target "$target" "${@:2}"
 
 # Cargo reports where it put each program, wherever the target directory is configured to be.
 programs="$(cargo zigbuild --release --locked --target "$target" --message-format json-render-diagnostics "$@" |
