@@ -98,19 +98,21 @@ pub struct Checked {
     pub settings: Config,
     /// Size of the selected tables and their indexes according to the source's statistics, in bytes.
     pub estimated_bytes: u64,
+}
+
+/// What `inspect` reads besides its findings.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Details {
     /// Hash of the definitions, the accounts and the retention of the binary logs. It is valid only within one process.
-    #[serde(skip)]
     pub digest: u64,
-    #[serde(skip)]
     tables: usize,
-    #[serde(skip)]
     variables: Variables,
 }
 
 impl Checked {
     fn new(version: Version) -> Self {
-        let (obstacles, warnings, settings, estimated_bytes, digest, tables, variables) = Default::default();
-        Self { version, obstacles, warnings, settings, estimated_bytes, digest, tables, variables }
+        Self { version, obstacles: Vec::new(), warnings: Vec::new(), settings: Config::new(), estimated_bytes: 0 }
     }
 
     fn block(&mut self, topic: Topic, problem: impl Into<String>, fix: impl Into<String>) {
@@ -168,6 +170,16 @@ impl Facts {
 /// # Errors
 /// The source is unreachable or rejects the login. Obstacles are part of the result.
 pub async fn check(source: &Source, target: Version, selection: &Selection) -> Result<Checked> {
+    Ok(inspect(source, target, selection).await?.0)
+}
+
+/// Like [`check()`], and also returns the details.
+///
+/// # Errors
+/// Those of [`check()`].
+#[doc(hidden)]
+pub async fn inspect(source: &Source, target: Version, selection: &Selection) -> Result<(Checked, Details)> {
+    let mut details = Details::default();
     let mut connection = Endpoint::source(source).connect().await?;
     let mut checked = Checked::new(connection.version);
     server::version(&mut checked, target);
@@ -178,17 +190,17 @@ pub async fn check(source: &Source, target: Version, selection: &Selection) -> R
         match visible_catalog(&mut connection, selection).await {
             Ok(catalog) => {
                 contents::evaluate(&mut checked, &facts, &catalog, target, selection);
-                (checked.tables, checked.digest) = (catalog.tables.len(), digest(&facts, &catalog));
+                (details.tables, details.digest) = (catalog.tables.len(), digest(&facts, &catalog));
             }
             Err(error) if error.kind == ErrorKind::Obstacle => {
                 checked.block(Topic::Account, error.message, "tables and stored programs are checked after that");
             }
             Err(error) => return Err(error),
         }
-        checked.variables = facts.variables;
+        details.variables = facts.variables;
     }
     connection.close().await;
-    Ok(checked)
+    Ok((checked, details))
 }
 
 fn digest(facts: &Facts, catalog: &Catalog) -> u64 {

@@ -1,7 +1,6 @@
 //! Checks, copies and compares a live MySQL server that offers neither the clone plugin nor `SUPER`.
 //!
-//! 1. [`check()`] names everything that keeps the source from being imported. [`Checked::compare_variables`] and
-//!    [`try_definitions()`] add what needs a server of the target's version.
+//! 1. [`check()`] names everything that keeps the source from being imported.
 //! 2. [`copy()`] fills an empty local server, and returns the GTID set that the copy contains.
 //! 3. The caller replicates from that set with [`replication_filter`], and polls the source with [`state()`].
 //! 4. [`compare()`] checks two [`Snapshot`]s of the same position against each other.
@@ -26,13 +25,19 @@ mod text;
 
 pub use self::{
     catalog::TableName,
-    check::{Checked, Finding, Topic, Variables, check, forecast, is_inheritable},
+    check::{Checked, Finding, Topic, check},
     compare::{Difference, Differences, compare},
     connection::Source,
-    copy::{Copied, TARGET_OPTIONS, copy, try_definitions},
+    copy::{Copied, TARGET_OPTIONS, copy},
     error::{Error, ErrorKind, Result},
     progress::{Phase, Progress},
     selection::{Selection, replication_filter},
     snapshot::{Snapshot, WORKERS_MAX},
-    state::{LeftOut, Privileged, State, Upstream, mark_session, privileged, state, upstream},
+    state::{State, state},
+};
+#[doc(hidden)]
+pub use self::{
+    check::{Details, Variables, forecast, inspect, is_inheritable},
+    copy::try_definitions,
+    state::{LeftOut, Privileged, Upstream, mark_session, privileged, upstream},
 };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Checked;
+use super::{Checked, Details};
 use crate::{
     connection::{Action, Endpoint, QUICK, SLOW, Source},
     error::Result,
@@ -23,7 +23,7 @@ const SAMPLES: u32 = 4;
 ///
 /// # Errors
 /// The source is unreachable.
-pub async fn forecast(source: &Source, checked: &Checked, workers: usize) -> Result<String> {
+pub async fn forecast(source: &Source, checked: &Checked, details: &Details, workers: usize) -> Result<String> {
     let (mut connection, what) = (Endpoint::source(source).connect().await?, "measure the link");
     let started = Instant::now();
     connection.execute(Action::new(what, QUICK), NOTHING).await?;
@@ -31,12 +31,12 @@ pub async fn forecast(source: &Source, checked: &Checked, workers: usize) -> Res
     connection.batch(Action::new(what, SLOW), &[ONE_MEGABYTE; SAMPLES as usize]).await?;
     let per_megabyte = started.elapsed().saturating_sub(round_trip) / SAMPLES;
     connection.close().await;
-    Ok(describe(checked, round_trip, per_megabyte, workers))
+    Ok(describe(checked, details.tables, round_trip, per_megabyte, workers))
 }
 
 #[expect(clippy::cast_precision_loss, reason = "the result is an estimate")]
-fn describe(checked: &Checked, round_trip: Duration, per_megabyte: Duration, workers: usize) -> String {
-    let (bytes, tables) = (checked.estimated_bytes as f64, checked.tables as f64);
+fn describe(checked: &Checked, count: usize, round_trip: Duration, per_megabyte: Duration, workers: usize) -> String {
+    let (bytes, tables) = (checked.estimated_bytes as f64, count as f64);
     let per_byte = (per_megabyte.as_secs_f64() / 1e6).max(1.0 / LOAD_RATE);
     let seconds = (bytes * per_byte + tables * round_trip.as_secs_f64()) / workers.max(1) as f64 + tables * TABLE_S;
     let duration = match (seconds / 60.0).ceil().max(1.0) {
@@ -48,7 +48,7 @@ fn describe(checked: &Checked, round_trip: Duration, per_megabyte: Duration, wor
          delays writers for at most {:.1} s; DDL on a table that is not copied yet restarts the copy, and so does a stall \
          of more than 5 minutes",
         (bytes / 1e6).ceil(),
-        lock_time_max(checked.tables).as_secs_f64()
+        lock_time_max(count).as_secs_f64()
     )
 }
 
@@ -61,8 +61,8 @@ mod tests {
     #[test]
     fn slow_link_and_many_tables_lengthen_the_estimate() {
         let with = |estimated_bytes, tables, ms| {
-            let checked = Checked { estimated_bytes, tables, ..Checked::new(Version::mysql(8, 0, 40)) };
-            describe(&checked, Duration::from_millis(80), Duration::from_millis(ms), 4)
+            let checked = Checked { estimated_bytes, ..Checked::new(Version::mysql(8, 0, 40)) };
+            describe(&checked, tables, Duration::from_millis(80), Duration::from_millis(ms), 4)
         };
         assert!(with(10_000_000_000, 10, 1).contains("10 tables with 10000 MB will take roughly 11 min"));
         assert!(with(10_000_000_000, 10, 4000).contains("roughly 3 h"));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use baton_core::instances::settings::Config;
 
-use super::{Checked, Topic};
+use super::{Checked, Details, Topic};
 use crate::{catalog::portable_sql_mode, text::list};
 
 /// Values by the name of their variable.
@@ -119,12 +119,13 @@ fn fix(name: &str) -> &'static str {
 impl Checked {
     /// Adds to [`Self::settings`] and [`Self::warnings`]. `target` has the variables of a server with the target's version
     /// and default options. The options in `chosen` are the user's decision, and are left out.
-    pub fn compare_variables(&mut self, target: &Variables, chosen: &Config) {
+    #[doc(hidden)]
+    pub fn compare_variables(&mut self, details: &Details, target: &Variables, chosen: &Config) {
         let is_chosen = |name: &str| {
             let option = if name == "system_time_zone" { TIME_ZONE } else { name };
             chosen.contains_key(option) || chosen.contains_key(&format!("loose_{option}"))
         };
-        let (source, target, mut missing) = (normalized(&self.variables), normalized(target), Vec::new());
+        let (source, target, mut missing) = (normalized(&details.variables), normalized(target), Vec::new());
         for (name, value) in &source {
             if is_in(REQUIRED, name) || is_in(IRRELEVANT, name) || is_chosen(name) {
                 continue;
@@ -164,8 +165,9 @@ mod tests {
     }
 
     fn compared(source: &str, target: &str, chosen: &str) -> (Config, String) {
-        let mut checked = Checked { variables: variables(source), ..Checked::new(Version::mysql(5, 7, 44)) };
-        checked.compare_variables(&variables(target), &variables(chosen));
+        let mut checked = Checked::new(Version::mysql(5, 7, 44));
+        let details = Details { variables: variables(source), ..Details::default() };
+        checked.compare_variables(&details, &variables(target), &variables(chosen));
         (checked.settings, Vec::from_iter(checked.warnings.iter().map(ToString::to_string)).join("\n"))
     }
 

@@ -1,7 +1,7 @@
 //! Checks the source of an import against this instance's server, options and volume.
 
 use baton_backup::standby::Import;
-use baton_import::{Checked, Finding, Source, Topic, Variables};
+use baton_import::{Checked, Details, Finding, Source, Topic, Variables};
 use baton_mysql::{
     dialect::instance::{server::knows_time_zone, variables},
     local::{OLDEST, Sql},
@@ -20,12 +20,13 @@ pub(super) async fn run(
     scratch: &Scratch,
     source: &Source,
     import: &Import,
-) -> Result<Checked, String> {
+) -> Result<(Checked, Details), String> {
     manager.progress.step("checking the source");
     let version = manager.update(|state| state.report.version.as_ref()?.parse().ok()).unwrap_or(OLDEST);
-    let mut checked = baton_import::check(source, version, &selection(import)).await.map_err(|error| error.message)?;
+    let (mut checked, details) =
+        baton_import::inspect(source, version, &selection(import)).await.map_err(|error| error.message)?;
     let config = manager.effective_config();
-    checked.compare_variables(&defaults(scratch).await?, &config);
+    checked.compare_variables(&details, &defaults(scratch).await?, &config);
     if let Err(error) = checked.require_no_obstacle() {
         report(manager, |it| it.findings = Some(findings(&checked)));
         return Err(error.message);
@@ -38,7 +39,7 @@ pub(super) async fn run(
     }
     let total = manager.settings.volume().space().map_err(|error| error.to_string())?.total;
     match checked.estimated_bytes < total {
-        true => Ok(checked),
+        true => Ok((checked, details)),
         false => Err("the source's tables are larger than the volume; increase spec.instances.storage.size".to_owned()),
     }
 }

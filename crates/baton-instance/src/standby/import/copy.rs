@@ -11,7 +11,7 @@ use baton_core::{
     },
     standby::report::Reason,
 };
-use baton_import::{Checked, ErrorKind, Progress, TARGET_OPTIONS};
+use baton_import::{Checked, Details, ErrorKind, Progress, TARGET_OPTIONS};
 use baton_mysql::dialect::instance::offline::mark_executed;
 
 use super::{
@@ -96,13 +96,13 @@ async fn attempt(
     if !scratch.process.is_running() {
         *scratch = Scratch::start(&manager.settings, scratch.options.clone()).await.map_err(|it| it.message)?;
     }
-    let mut checked = Box::pin(check::run(manager, scratch, &source(login)?, import)).await?;
+    let (mut checked, details) = Box::pin(check::run(manager, scratch, &source(login)?, import)).await?;
     let inputs = Inputs {
         import: import.clone(),
         login: login.clone(),
         options: options::merge(&checked.settings, &manager.effective_config()),
         volume_mib: manager.settings.volume().space().map_err(|error| error.to_string())?.total >> 20,
-        digest: checked.digest,
+        digest: details.digest,
     };
     let mut hopeless = manager.standby.hopeless.lock().await;
     if let Some(Failure(_, message)) = hopeless.as_ref().filter(|failure| failure.0 == inputs) {
@@ -113,7 +113,7 @@ async fn attempt(
     }
     report(manager, |it| it.obstacle = None);
     manager.update(|state| state.report.problem = None);
-    match Box::pin(copy(manager, scratch, &inputs, &mut checked, accounts)).await {
+    match Box::pin(copy(manager, scratch, &inputs, (&mut checked, &details), accounts)).await {
         Ok(()) if import.dry_run => {
             *tried = Some(inputs);
             Ok(None)
@@ -136,10 +136,10 @@ async fn copy(
     manager: &Manager,
     scratch: &mut Scratch,
     inputs @ Inputs { import, login, .. }: &Inputs,
-    checked: &mut Checked,
+    (checked, details): (&mut Checked, &Details),
     own: &Accounts,
 ) -> Result<(), Error> {
-    let mut findings = vec![baton_import::forecast(&source(login)?, checked, import.workers).await?];
+    let mut findings = vec![baton_import::forecast(&source(login)?, checked, details, import.workers).await?];
     let publish = |findings: &[String], checked: &Checked| {
         report(manager, |it| it.findings = Some([findings, &check::findings(checked)].concat()));
     };
