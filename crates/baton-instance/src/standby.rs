@@ -15,6 +15,7 @@ mod local;
 mod promotion;
 mod signal;
 pub(super) mod source;
+mod witness;
 
 use std::{convert::Infallible, io, time::Duration};
 

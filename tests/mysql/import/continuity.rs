@@ -9,12 +9,13 @@ use baton::{
     testing::{
         process::{Signal, run},
         series::Series::{self, Mysql57, Mysql80, Mysql84},
+        servers::Server,
     },
 };
 
 use super::{
-    lab::{executed, imitate_rds},
-    manager::Importer,
+    lab::{executed, imitate_rds, launch},
+    manager::{Importer, login},
 };
 
 const COUNT: &str = "SELECT COUNT(*) FROM app.t";
@@ -35,7 +36,11 @@ async fn insert(import: &Importer, rows: usize) {
 
 /// Waits until the manager has read the source's position, and its server has reached it.
 async fn catches_up(import: &Importer) {
-    let all = executed(&import.source).await;
+    catches_up_with(import, &import.source).await;
+}
+
+async fn catches_up_with(import: &Importer, server: &Server) {
+    let all = executed(server).await;
     let has_all = |it: &Report| it.executed == all && it.source.as_ref().is_some_and(|source| source.gtids == all);
     let report =
         import.reports("the source's position", |it| has_all(it) && it.obstacle.is_none() || is_replaced(it)).await;
@@ -46,11 +51,73 @@ fn is_replaced(report: &Report) -> bool {
     report.obstacle.as_ref().is_some_and(|it| it.reason == Reason::FellBehind && it.message.contains("were reset"))
 }
 
+async fn reset(server: &Server) {
+    let reset = if server.series() < Mysql84 { "RESET MASTER" } else { "RESET BINARY LOGS AND GTIDS" };
+    server.query(reset).await.unwrap();
+}
+
+/// Runs `statement`, which has the words of MySQL 8.4.
+async fn control(replica: &Server, statement: &str) {
+    let old = statement.replace("REPLICATION SOURCE", "MASTER").replace("SOURCE", "MASTER").replace("REPLICA", "SLAVE");
+    replica.query(if replica.series() < Mysql84 { &old } else { statement }).await.unwrap();
+}
+
+/// Starts replication with empty relay logs, and waits until `replica` has all transactions.
+async fn replicate(replica: &Server, primary: &Server) {
+    let start = format!(
+        "STOP REPLICA; RESET REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {}, \
+         SOURCE_USER = 'repl', SOURCE_PASSWORD = 'repl', SOURCE_AUTO_POSITION = 1, SOURCE_SSL = {}; START REPLICA; \
+         DO WAIT_FOR_EXECUTED_GTID_SET('{}')",
+        primary.addr().port(),
+        u8::from(replica.series() >= Mysql80),
+        executed(primary).await
+    );
+    if replica.series() >= Mysql84 {
+        replica.query("SET GLOBAL partial_revokes = ON").await.unwrap();
+    }
+    control(replica, &start).await;
+}
+
+/// Returns an import from a replica, and the primary.
+async fn follow_replica(from: Series, to: Series) -> (Importer, Server) {
+    let mut import = Importer::start(from, to, &[]).await;
+    let mut primary = launch(from, 3, &import.folder, &[]);
+    primary.ready().await.unwrap();
+    imitate_rds(&primary).await;
+    primary.query("CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY)").await.unwrap();
+    replicate(&import.source, &primary).await;
+    import.copy().await;
+    write_and_follow(&import, &primary).await;
+    (import, primary)
+}
+
+async fn write_and_follow(import: &Importer, primary: &Server) {
+    // The follower acts on a reading only in its next round.
+    for _ in 0..3 {
+        primary.query("INSERT INTO app.t VALUES ()").await.unwrap();
+        catches_up_with(import, primary).await;
+    }
+}
+
+/// Resets both servers and uses the GTIDs again, while the manager and the channel of its server notice nothing.
+async fn reset_both_and_reuse(import: &mut Importer, primary: &Server, replica: Option<&Server>) {
+    let before = executed(primary).await;
+    import.pod.process.signal(Signal::Stop).unwrap();
+    control(&import.source, "STOP REPLICA").await;
+    let replica = replica.unwrap_or(&import.source);
+    control(replica, "STOP REPLICA").await;
+    reset(primary).await;
+    reset(replica).await;
+    primary.query(&["INSERT INTO app.t VALUES ()"; 50].join("; ")).await.unwrap();
+    replicate(replica, primary).await;
+    assert!(executed(replica).await.contains(&before));
+    import.pod.process.signal(Signal::Continue).unwrap();
+}
+
 async fn reset_and_reuse(import: &mut Importer) {
     let before = executed(&import.source).await;
     import.pod.process.signal(Signal::Stop).unwrap();
-    let reset = if import.source.series() < Mysql84 { "RESET MASTER" } else { "RESET BINARY LOGS AND GTIDS" };
-    import.source.query(reset).await.unwrap();
+    reset(&import.source).await;
     insert(import, 20).await;
     assert!(executed(&import.source).await.contains(&before));
     import.pod.process.signal(Signal::Continue).unwrap();
@@ -141,4 +208,34 @@ async fn restart_of_the_source_before_the_side_is_known_raises_no_alarm_later() 
         insert(&import, 1).await;
         catches_up(&import).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn import_from_a_replica_survives_its_restart_but_not_a_reset_of_all_servers() {
+    let (mut import, primary) = follow_replica(Mysql57, Mysql80).await;
+    import.source.restart().await.unwrap();
+    replicate(&import.source, &primary).await;
+    write_and_follow(&import, &primary).await;
+
+    reset_both_and_reuse(&mut import, &primary, None).await;
+    import.reports("the reset", is_replaced).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn standby_changes_between_replicas_but_not_to_one_with_another_history() {
+    let (mut import, primary) = follow_replica(Mysql84, Mysql84).await;
+    let mut other = launch(Mysql84, 4, &import.folder, &[]);
+    other.ready().await.unwrap();
+    replicate(&other, &primary).await;
+    import.order.import = None;
+    for address in [import.source.addr().to_string(), other.addr().to_string(), import.source.addr().to_string()] {
+        import.order.server = Some(login(address, "admin"));
+        import.enter(Phase::Standby).await;
+        write_and_follow(&import, &primary).await;
+    }
+
+    reset_both_and_reuse(&mut import, &primary, Some(&other)).await;
+    import.order.server = Some(login(other.addr().to_string(), "admin"));
+    import.enter(Phase::Standby).await;
+    import.reports("the other history", is_replaced).await;
 }

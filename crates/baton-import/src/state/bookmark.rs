@@ -20,9 +20,10 @@ const EVENT_BYTES_MAX: u64 = 64 << 10;
 #[serde(default, rename_all = "camelCase")]
 pub struct Bookmark {
     server_uuid: String,
-    /// The transactions with the server's own UUID. It cannot use any other GTID again.
-    own: GtidSet,
-    /// The active file. No transaction of `own` is in a later one.
+    /// Also those of other servers: a replica that has lost them may have returned to a snapshot together with its source.
+    #[serde(rename = "own")]
+    executed: GtidSet,
+    /// The active file. No transaction of `executed` is in a later one.
     file: String,
     start: Start,
     /// A value that changes with each start of the server.
@@ -78,8 +79,8 @@ impl Bookmark {
         // The new start is read first, so that the check of the old one covers a reset in between.
         let mut next = self.read_next(session).await?;
         next.run = if is_new || self.run.is_empty() { run(session).await? } else { self.run.clone() };
-        if self.server_uuid == next.server_uuid && !self.own.is_empty() {
-            let lost = self.own.subtract(&self.still_logged(session, &next).await?);
+        if self.server_uuid == next.server_uuid && !self.executed.is_empty() {
+            let lost = self.executed.subtract(&self.still_logged(session, &next).await?);
             // A server never uses a GTID of `gtid_purged` again.
             if !lost.is_empty() && !purged(session).await?.contains(&lost) {
                 return Ok(false);
@@ -100,8 +101,8 @@ impl Bookmark {
         let results = query(session, "read the position of the source's binary log", &text).await?;
         let [server, status] = results.map(|rows| records(rows).next().unwrap_or_default());
         let (server_uuid, file) = (server.text(0), status.text(0));
-        let mut next = Self { own: server.gtids(1)?.of_source(&server_uuid), server_uuid, file, ..Self::default() };
-        if next.own.is_empty() || next.file.is_empty() {
+        let mut next = Self { executed: server.gtids(1)?, server_uuid, file, ..Self::default() };
+        if next.executed.is_empty() || next.file.is_empty() {
             return Ok(next);
         }
         let known = Some(&self.start).filter(|_| self.server_uuid == next.server_uuid && self.file == next.file);
@@ -119,7 +120,7 @@ impl Bookmark {
         if self.file == now.file {
             // Each start opens a new file. After a return to a snapshot, that file can begin exactly as it did before.
             return Ok(if self.run == now.run && self.start.agrees_with(&now.start) {
-                now.own.clone()
+                now.executed.clone()
             } else {
                 GtidSet::default()
             });

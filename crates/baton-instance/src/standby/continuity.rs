@@ -3,19 +3,29 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use baton_core::standby::{
-    report::{Obstacle, Reason},
-    side::Phase,
+use baton_core::{
+    instances::protocol::CloneRequest,
+    standby::{
+        feed::Offer,
+        report::{Obstacle, Reason},
+        side::Phase,
+    },
 };
 use baton_import::Bookmark;
 use baton_mysql::session::Session;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
 
+use super::witness::{Step, Witness};
 use crate::{files, manager::Manager};
 
 /// Interval at which a bookmark is stored if only its GTIDs have changed.
 const STORE: Duration = Duration::from_secs(10);
+/// Time before a failed comparison of the witness is repeated.
+const RETRY: Duration = Duration::from_secs(30);
 const TOPIC: &str = "source bookmark";
 
 /// The content of [`files::Volume::source_bookmark`].
@@ -23,6 +33,7 @@ const TOPIC: &str = "source bookmark";
 #[serde(default, rename_all = "camelCase")]
 struct State {
     bookmark: Bookmark,
+    witness: Option<Witness>,
     is_replaced: bool,
 }
 
@@ -33,6 +44,9 @@ pub(super) struct Continuity {
     stored: (Instant, State),
     /// Whether the log has not been checked in the current session. The source may have restarted before it.
     is_new: bool,
+    /// At most one comparison of the witness, which can take longer than a reading. Its result is the UUID of the server
+    /// and whether that has the witness.
+    comparison: JoinSet<Option<(String, bool)>>,
 }
 
 impl Continuity {
@@ -42,7 +56,7 @@ impl Continuity {
         let read = files::blocking(move || files::read_json::<State>(&file)).await;
         let failed = |error| tracing::warn!(%error, "an earlier reset of the source's binary logs will not be noticed");
         let state = read.map_err(failed).ok().flatten().unwrap_or_default();
-        Self { path, stored: (Instant::now(), state.clone()), state, is_new: true }
+        Self { path, stored: (Instant::now(), state.clone()), state, is_new: true, comparison: JoinSet::new() }
     }
 
     pub(super) fn is_replaced(&self) -> bool {
@@ -57,7 +71,7 @@ impl Continuity {
         phase: Option<Phase>,
     ) -> Result<(), String> {
         self.is_new |= is_new;
-        if matches!(phase, Some(Phase::Standby | Phase::Promoting)) && !self.state.is_replaced {
+        if self.watches(phase) {
             let continues =
                 Box::pin(self.state.bookmark.advance(session, self.is_new)).await.map_err(|error| error.message)?;
             (self.state.is_replaced, self.is_new) = (!continues, false);
@@ -65,10 +79,42 @@ impl Continuity {
         Ok(())
     }
 
+    /// Checks that the server which made `offer` has the same history as the other side's servers that were read before.
+    pub(super) async fn check_side(
+        &mut self,
+        (login, session): (&CloneRequest, &mut Session),
+        offer: &Offer,
+        phase: Option<Phase>,
+    ) -> Result<(), String> {
+        if !self.watches(phase) {
+            return Ok(());
+        }
+        if let (Some(Ok(Some((server, is_logged)))), Some(witness)) =
+            (self.comparison.try_join_next(), &mut self.state.witness)
+        {
+            (witness.server, self.state.is_replaced) = (server, !is_logged);
+        }
+        let newest = Witness::read(session, &offer.uuid).await?;
+        match self.state.witness.as_ref().map(|known| (known, known.step(offer, newest.as_ref()))) {
+            _ if !self.comparison.is_empty() => {}
+            Some((known, Step::Compare)) => {
+                drop(self.comparison.spawn(compare(known.clone(), login.clone(), offer.clone())))
+            }
+            Some((_, Step::Wait)) => {}
+            // A replica that has just started has applied nothing.
+            Some((_, Step::Replace)) | None => self.state.witness = newest.or(self.state.witness.take()),
+        }
+        Ok(())
+    }
+
+    fn watches(&self, phase: Option<Phase>) -> bool {
+        matches!(phase, Some(Phase::Standby | Phase::Promoting)) && !self.state.is_replaced
+    }
+
     /// Stores the state if that is due. A cluster that no longer follows the source forgets it.
     pub(super) async fn store(&mut self, manager: &Manager, phase: Option<Phase>) {
         if matches!(phase, Some(Phase::Copying | Phase::Primary | Phase::Demoting)) {
-            self.state = State::default();
+            (self.state, self.comparison) = (State::default(), JoinSet::new());
         }
         let (at, stored) = &self.stored;
         let is_similar =
@@ -82,6 +128,17 @@ impl Continuity {
             self.stored = (Instant::now(), self.state.clone());
         }
         manager.warn(TOPIC, failure.map(|error| format!("failed to store the position of the source: {error}")));
+    }
+}
+
+async fn compare(witness: Witness, login: CloneRequest, offer: Offer) -> Option<(String, bool)> {
+    match witness.is_logged(login, &offer.gtids).await {
+        Ok(is_logged) => Some((offer.uuid, is_logged)),
+        Err(error) => {
+            tracing::warn!(%error, "failed to check whether the source has used a GTID again; retrying");
+            sleep(RETRY).await;
+            None
+        }
     }
 }
 

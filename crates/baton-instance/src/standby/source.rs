@@ -226,7 +226,11 @@ async fn read_server(
             let [purged, gtids] = reader.read(&mut session, request).await.map_err(failed)?;
             (Offer { purged, gtids, ..Offer::default() }, None)
         }
-        None => read_side(&mut session).await.map_err(failed)?,
+        None => {
+            let (offer, side) = read_side(&mut session).await.map_err(failed)?;
+            continuity.check_side((login, &mut session), &offer, phase).await.map_err(failed)?;
+            (offer, side)
+        }
     };
     // This comes last, so that it covers the GTIDs of the offer.
     continuity.check(&mut session, is_new, phase).await.map_err(failed)?;

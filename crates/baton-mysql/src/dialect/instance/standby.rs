@@ -27,6 +27,13 @@ pub const SOURCE_STALLED: &str = "SELECT @@global.server_uuid, COUNT(*) > 0 FROM
     performance_schema.replication_connection_status c JOIN performance_schema.replication_applier_status a \
     USING (CHANNEL_NAME) WHERE CHANNEL_NAME = '' AND (c.SERVICE_STATE <> 'ON' OR a.SERVICE_STATE <> 'ON')";
 
+/// Selects the GTID of the transaction that a replica has applied last, and its original commit time in microseconds.
+#[doc(hidden)]
+pub const LAST_APPLIED: &str = "SELECT LAST_APPLIED_TRANSACTION, \
+    CAST(UNIX_TIMESTAMP(LAST_APPLIED_TRANSACTION_ORIGINAL_COMMIT_TIMESTAMP) * 1000000 AS SIGNED) AS committed \
+    FROM performance_schema.replication_applier_status_by_worker WHERE CHANNEL_NAME = '' HAVING committed > 0 \
+    ORDER BY committed DESC LIMIT 1";
+
 /// Selects whether the server is free to follow the source, that is read-only and no replica within its cluster, and
 /// its `gtid_executed`.
 pub const LOCAL: &str = "SELECT @@global.read_only AND NOT EXISTS (SELECT 1 FROM \
