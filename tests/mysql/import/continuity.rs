@@ -110,7 +110,7 @@ async fn reset_both_and_reuse(import: &mut Importer, primary: &Server, replica: 
     reset(replica).await;
     primary.query(&["INSERT INTO app.t VALUES ()"; 50].join("; ")).await.unwrap();
     replicate(replica, primary).await;
-    assert!(executed(replica).await.contains(&before));
+    assert!(executed(replica).await.contains(&before.of_source(&primary.value("SELECT @@server_uuid").await.unwrap())));
     import.pod.process.signal(Signal::Continue).unwrap();
 }
 
@@ -228,13 +228,21 @@ async fn standby_changes_between_replicas_but_not_to_one_with_another_history() 
     other.ready().await.unwrap();
     replicate(&other, &primary).await;
     import.order.import = None;
-    for address in [import.source.addr().to_string(), other.addr().to_string(), import.source.addr().to_string()] {
+    import.enter(Phase::Standby).await;
+    write_and_follow(&import, &primary).await;
+    // The primary adopts a transaction of the other replica, so the servers have two commit times for it.
+    other.query("FLUSH STATUS").await.unwrap();
+    let errant = executed(&other).await.subtract(&executed(&primary).await);
+    primary.query(&format!("SET gtid_next = '{errant}'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC")).await.unwrap();
+    catches_up_with(&import, &primary).await;
+    for address in [other.addr().to_string(), import.source.addr().to_string()] {
         import.order.server = Some(login(address, "admin"));
         import.enter(Phase::Standby).await;
         write_and_follow(&import, &primary).await;
     }
 
     reset_both_and_reuse(&mut import, &primary, Some(&other)).await;
+    other.query("FLUSH STATUS").await.unwrap();
     import.order.server = Some(login(other.addr().to_string(), "admin"));
     import.enter(Phase::Standby).await;
     import.reports("the other history", is_replaced).await;

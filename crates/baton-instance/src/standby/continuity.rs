@@ -24,7 +24,7 @@ use crate::{files, manager::Manager};
 
 /// Interval at which a bookmark is stored if only its GTIDs have changed.
 const STORE: Duration = Duration::from_secs(10);
-/// Time before a failed comparison of the witness is repeated.
+/// Time before a failed comparison of the witness, or the search for a replica, is repeated.
 const RETRY: Duration = Duration::from_secs(30);
 const TOPIC: &str = "source bookmark";
 
@@ -47,6 +47,9 @@ pub(super) struct Continuity {
     /// At most one comparison of the witness, which can take longer than a reading. Its result is the UUID of the server
     /// and whether that has the witness.
     comparison: JoinSet<Option<(String, bool)>>,
+    /// Whether the last reading had a witness, and the start of its session.
+    reads_replica: bool,
+    opened: Instant,
 }
 
 impl Continuity {
@@ -56,7 +59,15 @@ impl Continuity {
         let read = files::blocking(move || files::read_json::<State>(&file)).await;
         let failed = |error| tracing::warn!(%error, "an earlier reset of the source's binary logs will not be noticed");
         let state = read.map_err(failed).ok().flatten().unwrap_or_default();
-        Self { path, stored: (Instant::now(), state.clone()), state, is_new: true, comparison: JoinSet::new() }
+        Self {
+            path,
+            stored: (Instant::now(), state.clone()),
+            state,
+            is_new: true,
+            comparison: JoinSet::new(),
+            reads_replica: false,
+            opened: Instant::now(),
+        }
     }
 
     pub(super) fn is_replaced(&self) -> bool {
@@ -71,6 +82,7 @@ impl Continuity {
         phase: Option<Phase>,
     ) -> Result<(), String> {
         self.is_new |= is_new;
+        self.opened = if is_new { Instant::now() } else { self.opened };
         if self.watches(phase) {
             let continues =
                 Box::pin(self.state.bookmark.advance(session, self.is_new)).await.map_err(|error| error.message)?;
@@ -95,6 +107,9 @@ impl Continuity {
             (witness.server, self.state.is_replaced) = (server, !is_logged);
         }
         let newest = Witness::read(session, &offer.uuid).await?;
+        self.reads_replica = newest.is_some();
+        // The bookmark has left the witness's server, and does not cover a return to it.
+        self.state.witness.iter_mut().filter(|it| it.server != offer.uuid).for_each(|it| it.server.clear());
         match self.state.witness.as_ref().map(|known| (known, known.step(offer, newest.as_ref()))) {
             _ if !self.comparison.is_empty() => {}
             Some((known, Step::Compare)) => {
@@ -105,6 +120,11 @@ impl Continuity {
             Some((_, Step::Replace)) | None => self.state.witness = newest.or(self.state.witness.take()),
         }
         Ok(())
+    }
+
+    /// Checks whether the session should be replaced, because the witness gets old. Its replica may have been promoted.
+    pub(super) fn wants_another_server(&self) -> bool {
+        self.state.witness.is_some() && !self.reads_replica && self.opened.elapsed() >= RETRY
     }
 
     fn watches(&self, phase: Option<Phase>) -> bool {

@@ -236,7 +236,7 @@ async fn read_server(
     continuity.check(&mut session, is_new, phase).await.map_err(failed)?;
     let (version, is_primary) = (Some(session.version), is_primary(side.as_ref()));
     // A new connection can reach a replica that works.
-    *kept = (!offer.is_stalled).then(|| (login.clone(), session));
+    *kept = (!offer.is_stalled && !continuity.wants_another_server()).then(|| (login.clone(), session));
     Ok((Offer { until_us, version, is_primary, ..offer }, side))
 }
 

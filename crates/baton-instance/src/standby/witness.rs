@@ -20,7 +20,7 @@ const SEARCH: Duration = Duration::from_secs(120);
 pub(super) struct Witness {
     gtid: GtidSet,
     committed_us: i64,
-    /// The UUID of the last server that was seen to have the transaction.
+    /// The UUID of a server that has the transaction, while all readings since have come from that server.
     pub(super) server: String,
 }
 

@@ -27,11 +27,14 @@ pub const SOURCE_STALLED: &str = "SELECT @@global.server_uuid, COUNT(*) > 0 FROM
     performance_schema.replication_connection_status c JOIN performance_schema.replication_applier_status a \
     USING (CHANNEL_NAME) WHERE CHANNEL_NAME = '' AND (c.SERVICE_STATE <> 'ON' OR a.SERVICE_STATE <> 'ON')";
 
-/// Selects the GTID of the transaction that a replica has applied last, and its original commit time in microseconds.
+/// Selects the GTID of the transaction that a replica has applied last, and its original commit time in microseconds. Only
+/// its source's own transactions count: an adopted one has another time on the server that made it.
 #[doc(hidden)]
 pub const LAST_APPLIED: &str = "SELECT LAST_APPLIED_TRANSACTION, \
     CAST(UNIX_TIMESTAMP(LAST_APPLIED_TRANSACTION_ORIGINAL_COMMIT_TIMESTAMP) * 1000000 AS SIGNED) AS committed \
-    FROM performance_schema.replication_applier_status_by_worker WHERE CHANNEL_NAME = '' HAVING committed > 0 \
+    FROM performance_schema.replication_applier_status_by_worker \
+    JOIN performance_schema.replication_connection_status USING (CHANNEL_NAME) \
+    WHERE CHANNEL_NAME = '' AND LEFT(LAST_APPLIED_TRANSACTION, 36) = SOURCE_UUID HAVING committed > 0 \
     ORDER BY committed DESC LIMIT 1";
 
 /// Selects whether the server is free to follow the source, that is read-only and no replica within its cluster, and
