@@ -23,7 +23,7 @@ pub(crate) use self::thread::LeaseThread;
 use super::deadline;
 use crate::{
     core::{
-        election::{Effect, Election, Input, Latency, Lost, Outcome, Timing},
+        election::{Effect, Election, Input, Latency, Lost, Outcome, Slowness, Timing},
         model::time::Mono,
         rules::{Rule, holds},
     },
@@ -149,6 +149,7 @@ pub struct Elector<C> {
     reads: Latency,
     /// Recent response times of writes, and delays of this process.
     writes: Latency,
+    slowness: Slowness,
 }
 
 impl<C: Clock> Elector<C> {
@@ -175,6 +176,7 @@ impl<C: Clock> Elector<C> {
             rejoins: false,
             reads: Latency::default(),
             writes: Latency::default(),
+            slowness: Slowness::default(),
         };
         (elector, leader)
     }
@@ -231,6 +233,7 @@ impl<C: Clock> Elector<C> {
                     // A process that gets no CPU time delays its renewals as a slow API server does.
                     let now = self.clock.now();
                     self.writes.observe(now, now.since_ms(due));
+                    self.slowness.observe(now, now.since_ms(due), true);
                     if ending { Input::Shutdown } else { Input::Tick }
                 }
                 call => self.perform(call).await,
@@ -244,7 +247,8 @@ impl<C: Clock> Elector<C> {
         let now = self.clock.now();
         // A standby makes no writes, so it learns their latency from the leader's lease duration.
         self.writes.adopt(now, self.machine.allowance_of_others_ms());
-        self.machine.allow(self.writes.allowance_ms(now).max(self.reads.allowance_ms(now)));
+        self.slowness.adopt(now, self.machine.allowance_of_others_ms());
+        self.machine.allow(self.slowness.allowance_ms(now));
         let effect = self.machine.step(now, input);
         let lease = self.machine.lease();
         let new = ElectionState {
@@ -329,6 +333,7 @@ impl<C: Clock> Elector<C> {
         let now = self.clock.now();
         let latency = if reads { &mut self.reads } else { &mut self.writes };
         latency.observe(now, now.since_ms(started));
+        self.slowness.observe(now, now.since_ms(started), !matches!(response, Err(CallError::Timeout(_))));
         deadline::observe(now.since_ms(started));
         match response {
             Ok(None) => Ok(Input::Observed(None)),

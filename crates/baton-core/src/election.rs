@@ -25,7 +25,7 @@ mod tests;
 mod timing;
 
 #[doc(hidden)]
-pub use latency::Latency;
+pub use latency::{Latency, Slowness};
 pub use record::{Claim, Record, Version};
 pub use timing::{LEASE_MS_MAX, Timing, TimingError};
 
@@ -213,7 +213,7 @@ impl Election {
         Self { joint: true, ..self }
     }
 
-    /// Extends the next renewals by `allowance_ms`, from [`Latency::allowance_ms`].
+    /// Extends the next renewals by `allowance_ms`, from [`Slowness::allowance_ms`].
     #[doc(hidden)]
     pub fn allow(&mut self, allowance_ms: u64) {
         self.allowance_ms = allowance_ms;

@@ -388,6 +388,19 @@ async fn leader_resumes_after_an_outage_unless_another_replica_has_led() {
     assert_eq!(a.task.await.unwrap(), Err(Lost::Taken { holder: Some(String::new()) }));
 }
 
+#[tokio::test(start_paused = true)]
+async fn lease_stays_short_after_an_outage() {
+    let (server, clock) = (FakeServer::start(false), VirtualClock::start());
+    let mut a = Contender::start_as(&server, &clock, "a", Timing::FAST, Elector::rejoining);
+    a.leader_at().await;
+    a.connection.set(Some(Fault::Lost));
+    pass(20_000).await;
+    a.connection.set(None);
+    a.leader_at().await;
+    pass(10_000).await;
+    assert_eq!(server.lease()["spec"]["leaseDurationSeconds"], 5);
+}
+
 #[tokio::test]
 async fn lease_is_renewed_while_the_other_tasks_are_blocked() {
     let (server, thread) = (FakeServer::start(false), LeaseThread::start().unwrap());

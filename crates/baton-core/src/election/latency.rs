@@ -51,6 +51,37 @@ impl Latency {
     }
 }
 
+/// The slowness for which the Lease is extended. An outage causes timeouts and then one late response, so a response counts
+/// only as far as an earlier one was slow too.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Slowness {
+    answered: Latency,
+    lasting: Latency,
+}
+
+impl Slowness {
+    /// Records the time of a request, and whether it has got a response.
+    pub fn observe(&mut self, now: Mono, took_ms: u64, is_answered: bool) {
+        let earlier_ms = self.answered.allowance_ms(now) / RESPONSES;
+        self.lasting.observe(now, took_ms.min(earlier_ms.max(SLOW_MS)));
+        if is_answered {
+            self.answered.observe(now, took_ms);
+        }
+    }
+
+    /// Records the slowness for which another process has chosen the allowance `allowance_ms`.
+    pub fn adopt(&mut self, now: Mono, allowance_ms: u64) {
+        self.answered.adopt(now, allowance_ms);
+        self.lasting.adopt(now, allowance_ms);
+    }
+
+    /// Returns the time to add to the validity of a renewal, in milliseconds.
+    #[must_use]
+    pub fn allowance_ms(&self, now: Mono) -> u64 {
+        self.lasting.allowance_ms(now)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -67,5 +98,16 @@ mod tests {
         assert_eq!(timeouts, [400, 1_600, 5_200, 15_400]);
         latency.observe(Mono(30_000), 5);
         assert_eq!([39_999, 40_000, 900_000].map(|now| latency.allowance_ms(Mono(now))), [15_000, 0, 0]);
+    }
+
+    #[test]
+    fn one_outage_is_not_a_slow_api_server() {
+        let mut slowness = Slowness::default();
+        for (took_ms, is_answered) in [(400, false), (1_600, false), (5_200, false), (9_000, true), (5, true)] {
+            slowness.observe(Mono(17_000), took_ms, is_answered);
+        }
+        assert_eq!(slowness.allowance_ms(Mono(17_000)), 1_200);
+        slowness.observe(Mono(20_000), 3_000, true);
+        assert_eq!(slowness.allowance_ms(Mono(20_000)), 9_000);
     }
 }
