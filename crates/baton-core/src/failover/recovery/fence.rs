@@ -26,6 +26,8 @@ use crate::{
 
 /// Maximum time for which an epoch write that waits for an ACK prevents a return to the old primary, in milliseconds.
 const EPOCH_PENDING_MAX_MS: u64 = 30_000;
+/// Time after which a blocked fence names the command that gives up on replicas, in milliseconds.
+const GONE_HINT_MS: u64 = 30_000;
 /// Time to wait for replicas that the fencing quorum does not need, in milliseconds.
 const GRACE_MS: u64 = 300;
 /// Time to wait for slow replicas without semi-sync, in milliseconds. It is longer because any replica may be the only
@@ -251,6 +253,10 @@ impl Machine {
     fn report_fence_blocked(&mut self, stopped: usize, gate: Gate, effects: &mut Vec<Effect>) {
         let needs = self.durability.fence_needs().max(1);
         let lost = stopped.saturating_sub(self.quorum_members().len());
+        let hint = match gate.now.since_ms(self.clock.stage_since) {
+            ..GONE_HINT_MS => "",
+            _ => "; only if they are lost for good, use `kubectl baton failover --gone`",
+        };
         let reason = match self.unfenced_candidate() {
             Some(open) => format!(
                 "{open} was being promoted and may be writable; no other server can be promoted until it responds"
@@ -261,7 +267,7 @@ impl Machine {
             ),
             None => format!(
                 "{stopped} of the {needs} replicas needed to fence the old primary have stopped replicating; Baton \
-                 waits for the others; only if they are lost for good, use `kubectl baton failover --gone`"
+                 waits for the others{hint}"
             ),
         };
         let reason = match self.old_lost_transactions() {
