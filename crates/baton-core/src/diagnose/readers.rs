@@ -93,6 +93,14 @@ pub fn readers(inputs: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>)
     late.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
     let missing = reading.min.saturating_sub(found.len());
     found.extend(late.into_iter().take(missing).map(|(.., addr)| addr.clone()));
+    if found.is_empty() && reading.min > 0 {
+        // A replica that is slow to respond serves more reads than none.
+        let is_silent =
+            |state: &ServerState| matches!(state.reach(), Reach::Failing(it) if it.kind == FailureKind::Silent);
+        let kept =
+            inputs.replicas().filter(|(addr, state)| before.is_some_and(|it| it.contains(*addr)) && is_silent(state));
+        found.extend(kept.map(|(addr, _)| addr.clone()));
+    }
     Some(found)
 }
 
@@ -212,6 +220,17 @@ mod tests {
         cluster.fail("r3", FailureKind::Silent);
         cluster.advance(SILENT_MS);
         assert_eq!(read(&mut cluster, &policy, &["r3"]), ["r3"], "the operator itself may be cut off");
+    }
+
+    #[test]
+    fn slow_replica_stays_while_the_only_other_one_is_fenced() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        cluster.server("r1").observation.settings.offline_mode = true;
+        cluster.fail("r2", FailureKind::Silent);
+        cluster.look();
+        cluster.advance(SILENT_MS);
+        assert_eq!(read(&mut cluster, &policy_with(None, 1), &["r2"]), ["r2"]);
     }
 
     #[test]
