@@ -317,7 +317,7 @@ async fn waits_for_a_switchover(primary: &mut Pod, replica: &mut Pod) {
     primary.process.signal(Signal::Terminate).unwrap();
     assert!(primary.reaches(Phase::Stopping).await.writable);
     primary.sql("INSERT INTO app.t VALUES (4); SET GLOBAL super_read_only = ON").await;
-    replica.process.signal(Signal::Terminate).unwrap();
+    drains_its_readers(replica).await;
     for pod in [&mut *primary, replica] {
         pod.exits().await;
         assert!(pod.read("log").contains(r#""clean":true"#), "no clean shutdown");
@@ -328,6 +328,19 @@ async fn waits_for_a_switchover(primary: &mut Pod, replica: &mut Pod) {
     assert!(report.has_data && report.config["back_log"] == "7", "{report:?}");
     primary.reaches(Phase::Running).await;
     assert_fenced(primary).await;
+}
+
+/// A slow kube-proxy still sends clients, and the last of them has a statement and then a transaction running.
+async fn drains_its_readers(replica: &mut Pod) {
+    let mut reader = replica.login("admin", "admin").await.unwrap();
+    replica.process.signal(Signal::Terminate).unwrap();
+    for _ in 0..6 {
+        reader.query_drop("DO SLEEP(0.5)").await.unwrap();
+        reader = replica.login("admin", "admin").await.unwrap();
+    }
+    reader.query_drop("DO SLEEP(4); BEGIN; SELECT * FROM app.t").await.unwrap();
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    reader.query_drop("COMMIT").await.unwrap();
 }
 
 async fn never_confirms_a_waiting_commit(pod: &mut Pod) {

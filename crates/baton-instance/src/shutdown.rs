@@ -9,10 +9,10 @@ use std::time::Duration;
 use baton_backup::shutdown;
 use baton_core::instances::protocol::Phase;
 use baton_mysql::{
-    dialect::instance::server::{BLOCK_WRITES, CLIENTS, GO_OFFLINE, HAS_REPLICAS, STOP_AWAITING_ACKS, kill},
-    local::{SqlError, within},
+    dialect::instance::server::{BLOCK_WRITES, CLIENTS, GO_OFFLINE, HAS_REPLICAS, READERS, STOP_AWAITING_ACKS, kill},
+    local::{SqlError, first, within},
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{manager::Manager, process::Mysqld, status::Role};
 
@@ -20,8 +20,11 @@ use super::{manager::Manager, process::Mysqld, status::Role};
 const SWITCHOVER: Duration = Duration::from_secs(35);
 /// Further time for the replicas to move to the new primary, and for this server to become a replica.
 const REPOINT: Duration = Duration::from_secs(5);
-/// Time for routing to stop sending clients to a replica.
-const DRAIN: Duration = Duration::from_secs(1);
+/// Time without a new client after which routing counts as having left a replica. kube-proxy changes its rules once a
+/// second. The first value is for a server that has never had a client.
+const QUIET: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(3)];
+/// Longest wait for that, and for the end of the clients' statements and transactions.
+const DRAIN: Duration = Duration::from_secs(20);
 /// Time for the archiver to upload the last transactions.
 const ARCHIVE: Duration = Duration::from_secs(20);
 /// Timeout of each step of the fence.
@@ -93,15 +96,32 @@ async fn archiver(manager: &Manager) -> (bool, bool) {
 /// Waits for the operator to switch over, and to route the clients to other servers.
 async fn wait_until_unused(manager: &Manager) {
     let Ok((role, has_replicas)) = read_role(manager).await else { return };
-    if !has_replicas {
-        if role.read_only {
-            sleep(DRAIN).await;
-        }
-        return;
-    }
     // A server that is read-only and has replicas can be in the middle of a switchover.
-    if wait_for(manager, SWITCHOVER, |(role, _)| role.read_only).await {
-        wait_for(manager, REPOINT, |(role, has_replicas)| !has_replicas && role.has_channel).await;
+    let is_replica = match has_replicas {
+        false => role.read_only,
+        true => {
+            wait_for(manager, SWITCHOVER, |(role, _)| role.read_only).await
+                && wait_for(manager, REPOINT, |(role, has_replicas)| !has_replicas && role.has_channel).await
+        }
+    };
+    if is_replica && timeout(DRAIN, drain_readers(manager)).await.is_err() {
+        tracing::warn!("stopping although clients still connect, or have statements or transactions running");
+    }
+}
+
+/// Waits until no client arrives or leaves, and none is at work.
+async fn drain_readers(manager: &Manager) {
+    let (mut known, mut since) = (None, Instant::now());
+    loop {
+        let read = within(STEP, manager.query(READERS)).await.and_then(first);
+        let [logins, busy]: [String; 2] = read.unwrap_or_else(|_| ["0", "0"].map(str::to_owned));
+        if known.replace(logins.clone()).is_some_and(|known| known != logins) {
+            since = Instant::now();
+        }
+        if busy == "0" && since.elapsed() >= QUIET[usize::from(logins != "0")] {
+            return;
+        }
+        sleep(POLL).await;
     }
 }
 

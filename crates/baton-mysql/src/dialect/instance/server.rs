@@ -46,6 +46,13 @@ pub const ACTIVE_PLUGINS: &str = "SELECT PLUGIN_NAME FROM information_schema.PLU
 /// Selects the IDs of all client sessions, including those of replicas, except the current one.
 pub const CLIENTS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads WHERE TYPE = 'FOREGROUND' \
     AND CONNECTION_TYPE IS NOT NULL AND PROCESSLIST_ID <> CONNECTION_ID()";
+/// Selects the number of logins and logouts of applications so far, and whether one of them has a statement or a transaction running.
+#[doc(hidden)]
+pub const READERS: &str = "SELECT (SELECT IFNULL(SUM(2 * TOTAL_CONNECTIONS - CURRENT_CONNECTIONS), 0) \
+    FROM performance_schema.accounts WHERE USER NOT LIKE 'baton%' AND HOST <> 'localhost'), EXISTS (SELECT 1 FROM performance_schema.threads t \
+    WHERE CONNECTION_TYPE IN ('TCP/IP', 'SSL/TLS') AND PROCESSLIST_USER NOT LIKE 'baton%' \
+    AND PROCESSLIST_COMMAND NOT LIKE 'Binlog Dump%' AND (PROCESSLIST_COMMAND <> 'Sleep' OR EXISTS (SELECT 1 \
+    FROM performance_schema.events_transactions_current WHERE THREAD_ID = t.THREAD_ID AND STATE = 'ACTIVE')))";
 /// Disconnects the clients without `CONNECTION_ADMIN`, and confirms none of their waiting commits (M3).
 pub const GO_OFFLINE: &str = "SET GLOBAL offline_mode = ON";
 /// Blocks all writes. It succeeds only when no commit waits for an ACK (M4).
