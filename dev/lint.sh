@@ -2,7 +2,7 @@
 # Runs the static checks and prints one line for each. A failed check does not stop the others. Logs are in .run/lint/.
 #
 # usage: dev/lint.sh                   the checks of `make test`
-#        dev/lint.sh --all             also go-vet, for `make test-all`
+#        dev/lint.sh --all             also go-vet and clippy-sqlx, for `make test-all`
 #        dev/lint.sh --scripts         the checks that do not read Rust code
 #        dev/lint.sh NAME...           only these checks
 #        dev/lint.sh --fail-fast ...   stops at the first failed check
@@ -17,12 +17,13 @@ cd "$(dirname "$0")/.."
 
 script_checks=(python workflows manifests go deny javascript alerts shellcheck)
 default_checks=(fmt "${script_checks[@]}" clippy clippy-demo doc)
-all_checks=("${default_checks[@]}" go-vet)
+all_checks=("${default_checks[@]}" go-vet clippy-sqlx)
+sqlx=tests/drivers/sqlx/Cargo.toml
 
 # run_check NAME
 run_check() {
   case $1 in
-    fmt) cargo fmt --all --check ;;
+    fmt) cargo fmt --all --check && cargo fmt --manifest-path "$sqlx" --check ;;
     shellcheck) dev/shellcheck.sh ;;
     go) dev/lint/go.sh ;;
     go-vet) dev/lint/go-vet.sh ;;
@@ -32,6 +33,7 @@ run_check() {
     clippy) cargo clippy --workspace --all-targets --all-features -- -D warnings ;;
     # The features of the demo. The benchmark makes Cargo reuse the dependencies of the check above.
     clippy-demo) cargo clippy --workspace --bins --bench input --features writers -- -D warnings ;;
+    clippy-sqlx) cargo clippy --locked --manifest-path "$sqlx" --target-dir target/sqlx -- -D warnings ;;
     doc) dev/doc.sh ;;
     deny) dev/deny.sh ;;
     alerts) dev/alerts.sh ;;

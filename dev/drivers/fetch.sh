@@ -1,6 +1,6 @@
 #!/bin/bash
 # Installs MySQL drivers and builds the clients of tests/drivers, once, and prints the folder. Its bin/ has the launchers
-# connector-j, go, mysql2, pymysql, pdo and mysql-client. tests/drivers/README.md describes their input and output.
+# connector-j, mariadb-j, go, sqlx, mysql2, pymysql, pdo and mysql-client. tests/drivers/README.md describes their input and output.
 #
 # usage: dev/drivers/fetch.sh
 set -euo pipefail
@@ -31,9 +31,15 @@ build() {
   mvn --batch-mode --quiet dependency:copy-dependencies -DoutputDirectory="$folder/java"
   javac -Xlint:all -Werror -cp "$folder/java/*" -d "$folder/java" "$sources/ConnectorJ.java"
   # The JVM options reduce the CPU time of a short run.
-  launcher "$folder" connector-j 'java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$root/java:$root/java/*" ConnectorJ'
+  local java='java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$root/java:$root/java/*" ConnectorJ'
+  launcher "$folder" connector-j "$java" mysql
+  launcher "$folder" mariadb-j "$java" mariadb
 
   CGO_ENABLED=0 go build -C "$sources/go" -p "${BATON_JOBS:-$(nproc)}" -trimpath -buildvcs=false -o "$folder/bin/go" .
+
+  cargo build --quiet --locked --manifest-path "$sources/sqlx/Cargo.toml" --target-dir "$folder/target"
+  mv "$folder/target/debug/sqlx-client" "$folder/bin/sqlx"
+  rm -r "$folder/target"
 
   install_modules "$folder"
   launcher "$folder" mysql2 'node "$root/mysql2.mjs"'
@@ -57,5 +63,5 @@ command -v npm >/dev/null || ../tools.sh npm
 client="$(../conda/fetch.sh mysqldump)"
 # Some Python packages are compiled for one Python version.
 python="$(python3 -c 'import sys; print(sys.implementation.cache_tag)')"
-inputs="$(hash_of fetch.sh package{,-lock}.json pom.xml requirements.txt "$sources"/*.{java,mjs,php,py} "$sources/go")"
+inputs="$(hash_of fetch.sh package{,-lock}.json pom.xml requirements.txt "$sources"/*.{java,mjs,php,py} "$sources"/{go,sqlx})"
 artifact drivers "$python-$(basename "$client")-$inputs" "installing the MySQL drivers" build

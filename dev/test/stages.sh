@@ -219,7 +219,7 @@ stage_mutations() {
 
 stage_packages() {
   dev/packages.sh
-  dev/lint.sh go-vet
+  dev/lint.sh go-vet clippy-sqlx
 }
 
 stage_release() {

@@ -11,8 +11,9 @@ use tokio::{
 use super::process::run;
 use crate::core::model::id::ServerAddr;
 
-/// The names of the launchers.
+/// The names of six of the launchers. The length is a part of the library's interface.
 pub const DRIVERS: [&str; 6] = ["connector-j", "go", "mysql2", "pymysql", "pdo", "mysql-client"];
+const MORE_DRIVERS: [&str; 2] = ["mariadb-j", "sqlx"];
 
 /// The result of one client.
 #[derive(Debug, Clone, Deserialize)]
@@ -49,8 +50,10 @@ impl Drivers {
     /// Fails if a client cannot be installed, or exits.
     pub async fn start(login: Login<'_>, modes: &[(bool, bool)], connections: u32, pause_ms: u32) -> io::Result<Self> {
         let folder = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/drivers/fetch.sh"), &[])?;
-        let (all, mut clients) =
-            (DRIVERS.iter().flat_map(|driver| modes.iter().map(move |mode| (driver, mode))), Vec::new());
+        let (all, mut clients) = (
+            DRIVERS.iter().chain(&MORE_DRIVERS).flat_map(|driver| modes.iter().map(move |mode| (driver, mode))),
+            Vec::new(),
+        );
         for ((driver, (tls, prepared)), address) in all.zip(login.addresses.iter().cycle()) {
             let name =
                 format!("{driver}{}{}", if *tls { ", TLS" } else { "" }, if *prepared { ", prepared" } else { "" });

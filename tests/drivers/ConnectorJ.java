@@ -18,7 +18,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.stream.Collectors;
 
-/** Runs transfers with Connector/J and HikariCP. See README.md. */
+/** Runs transfers with HikariCP and the Connector/J that the argument names: mysql or mariadb. See README.md. */
 public class ConnectorJ {
     static final Map<String, String> ENV = System.getenv();
     static final String CLIENT = ENV.get("CLIENT_NAME");
@@ -28,7 +28,7 @@ public class ConnectorJ {
     static volatile boolean stopping;
 
     public static void main(String[] arguments) throws Exception {
-        configurePool();
+        configurePool(arguments[0]);
         var threads = Executors.newFixedThreadPool(WORKERS);
         var workers = new ArrayList<Future<Void>>();
         for (int worker = 0; worker < WORKERS; worker++) workers.add(threads.submit(work(worker)));
@@ -40,8 +40,8 @@ public class ConnectorJ {
         System.out.println(REPORT.json());
     }
 
-    static void configurePool() throws Exception {
-        POOL.setJdbcUrl("jdbc:mysql://%s:%s/%s".formatted(ENV.get("DB_HOST"), ENV.get("DB_PORT"), ENV.get("DB_NAME")));
+    static void configurePool(String driver) throws Exception {
+        POOL.setJdbcUrl("jdbc:%s://%s:%s/%s".formatted(driver, ENV.get("DB_HOST"), ENV.get("DB_PORT"), ENV.get("DB_NAME")));
         POOL.setUsername(ENV.get("DB_USER"));
         POOL.setPassword(ENV.get("DB_PASSWORD"));
         POOL.setMaximumPoolSize(WORKERS);
@@ -51,8 +51,11 @@ public class ConnectorJ {
         }
         var ca = ENV.getOrDefault("DB_CA", "");
         if (ca.isEmpty()) {
-            POOL.addDataSourceProperty("sslMode", "DISABLED");
+            POOL.addDataSourceProperty("sslMode", driver.equals("mariadb") ? "disable" : "DISABLED");
             POOL.addDataSourceProperty("allowPublicKeyRetrieval", "true");
+        } else if (driver.equals("mariadb")) {
+            POOL.addDataSourceProperty("sslMode", "verify-ca");
+            POOL.addDataSourceProperty("serverSslCert", ca);
         } else {
             POOL.addDataSourceProperty("sslMode", "VERIFY_CA");
             POOL.addDataSourceProperty("trustCertificateKeyStoreUrl", trustStore(Path.of(ca), "changeit").toUri().toString());
@@ -112,6 +115,8 @@ public class ConnectorJ {
             id = insert(connection, values);
             connection.commit();
             REPORT.commit(worker);
+            var catalog = connection.getCatalog();
+            if (!ENV.get("DB_NAME").equals(catalog)) throw new IllegalStateException("the database is " + catalog);
         }
         var found = select(id);
         if (!found.equals(values)) throw new IllegalStateException("transfer %d is %s, expected %s".formatted(id, found, values));
