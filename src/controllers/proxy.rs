@@ -10,12 +10,15 @@
 //! Service points to the primary itself.
 
 mod accounts;
+mod forecast;
 mod handle;
 mod health;
 mod objects;
 mod pods;
 mod reconcile;
 mod records;
+mod replicas;
+mod room;
 mod sender;
 mod target;
 
@@ -29,8 +32,14 @@ use super::{
     tasks::{Task, spawn},
 };
 
-/// Longest time for which a proxy that shuts down waits for its connections.
-pub(crate) const DRAIN_MAX: Duration = Duration::from_secs(50);
+/// Time in which the operator and kube-proxy remove a stopping proxy from the Service. It is the default of `drainTime`.
+pub(crate) const NOTICE: Duration = Duration::from_secs(3);
+/// Time after `drainTime` in which a proxy closes its connections between their transactions.
+pub(crate) const CLOSING: Duration = Duration::from_secs(47);
+/// Key in the proxy's Secret with the assignment for a pod that starts while no operator runs.
+pub(crate) const STORED_ASSIGNMENT: &str = "assignment.json";
+/// Maximum of `drainTime`, in seconds.
+pub(crate) const DRAIN_MAX_S: u64 = 24 * 3600;
 
 /// Starts the task that maintains a cluster's proxies. Returns it with the handle through which recoveries direct them.
 pub(crate) fn start(context: RouteContext, routing: watch::Receiver<Option<Arc<Routing>>>) -> (Proxies, Task) {

@@ -27,7 +27,7 @@ use crate::{
         routing::{
             clients::{consul, dns, haproxy, proxysql},
             external::{ConsulRoute, DnsRoute, HaProxyRoute, ProxySqlRoute, RouteSecret},
-            services::{ServiceConfig, leftover, options, readers::Readers},
+            services::{Front, ProxyFront, RoutingError, ServiceConfig, leftover, options, readers::Readers},
         },
         shared::{
             Shared,
@@ -82,6 +82,7 @@ enum Route {
     Hostgroups { spec: ProxySqlRoute, groups: Vec<proxysql::Group> },
     Keys { spec: ConsulRoute, to: ServerAddr, epoch: Epoch },
     Readers { spec: ServiceConfig, to: BTreeSet<ServerAddr>, leaving: BTreeSet<ServerAddr> },
+    ProxiedReaders { spec: ServiceConfig, front: ProxyFront },
     Options { service: String, options: ServiceOptions },
 }
 
@@ -95,7 +96,7 @@ impl Route {
                 groups.iter().map(|group| (Slot::proxysql(spec, group.id), group.members.all())).collect()
             }
             Self::Keys { spec, to, .. } => vec![(Slot::consul(spec), [to.clone()].into())],
-            Self::Readers { .. } | Self::Options { .. } => Vec::new(),
+            Self::Readers { .. } | Self::ProxiedReaders { .. } | Self::Options { .. } => Vec::new(),
         }
     }
 }
@@ -110,11 +111,16 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    /// `newest` receives the epoch of a route that an earlier `MysqlCluster` of the same servers has left.
-    pub(crate) fn start(context: RouteContext, newest: watch::Sender<Epoch>) -> Self {
+    /// `newest` receives the epoch of a route that an earlier `MysqlCluster` of the same servers has left. `read_front` has
+    /// the pods of Baton's proxy for the replica Service.
+    pub(crate) fn start(
+        context: RouteContext,
+        newest: watch::Sender<Epoch>,
+        read_front: watch::Receiver<Front>,
+    ) -> Self {
         let (sender, problems) = watch::channel(Problems::new());
         let cleanup = spawn(delete_leftovers(context.clone()));
-        Self { problems, _tasks: [cleanup, spawn(run(context, Arc::new(sender), newest))] }
+        Self { problems, _tasks: [cleanup, spawn(run(context, Arc::new(sender), newest, read_front))] }
     }
 
     /// Returns the error of the first route that cannot be updated, in order of route name.
@@ -157,7 +163,12 @@ async fn delete_leftovers(mut context: RouteContext) {
 }
 
 /// Keeps one task running for each route in the spec, and passes it the current target servers.
-async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>, newest: watch::Sender<Epoch>) {
+async fn run(
+    mut context: RouteContext,
+    problems: Arc<watch::Sender<Problems>>,
+    newest: watch::Sender<Epoch>,
+    mut read_front: watch::Receiver<Front>,
+) {
     let mut controllers: BTreeMap<String, (watch::Sender<Route>, Task)> = BTreeMap::new();
     loop {
         let desired = Arc::clone(&context.desired.borrow_and_update());
@@ -169,7 +180,8 @@ async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>, 
             problems.retain(|name, _| configured.contains(name));
             problems.len() != before
         });
-        let targets: Vec<_> = view.iter().flat_map(|view| routes(&desired, view)).collect();
+        let front = read_front.borrow_and_update().clone();
+        let targets: Vec<_> = view.iter().flat_map(|view| routes(&desired, view, &front)).collect();
         if !context.shared.leads() {
             // On a standby, drop the tasks of routes that have no current target. The leader may move those routes, so
             // their last target could be stale by the time this process becomes the leader.
@@ -187,6 +199,7 @@ async fn run(mut context: RouteContext, problems: Arc<watch::Sender<Problems>>, 
         tokio::select! {
             changed = context.desired.changed() => if changed.is_err() { return },
             changed = context.view.changed() => if changed.is_err() { return },
+            Ok(()) = read_front.changed() => {}
         }
     }
 }
@@ -224,7 +237,7 @@ fn names(desired: &Desired) -> BTreeSet<String> {
 
 /// Returns each route with its target servers. While no primary is known to be writable, the routes for writes are
 /// omitted, which leaves them unchanged.
-fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
+fn routes(desired: &Desired, view: &ClusterView, read_front: &Front) -> Vec<(String, Route)> {
     let specs = &desired.routes;
     let mut routes = Vec::new();
     if let Some(Writer { server: to, epoch, .. }) = view.writer.as_ref().filter(|writer| writer.sure) {
@@ -240,13 +253,26 @@ fn routes(desired: &Desired, view: &ClusterView) -> Vec<(String, Route)> {
         let groups = groups(spec, view);
         (!groups.is_empty()).then(|| (proxy_name(&spec.name), Route::Hostgroups { spec: spec.clone(), groups }))
     }));
-    routes.extend(specs.readers.as_ref().zip(view.readers.as_ref()).map(|(spec, readers)| {
-        let leaving = readers.iter().filter(|addr| desired.leaving.contains_key(*addr)).cloned().collect();
-        (service_name(spec), Route::Readers { spec: spec.clone(), to: readers.clone(), leaving })
-    }));
+    let readers = specs.readers.as_ref();
+    routes.extend(
+        readers.and_then(|spec| Some((service_name(spec), read_route(spec.clone(), desired, view, read_front)?))),
+    );
     let options = specs.options.iter().cloned();
     routes.extend(options.map(|(service, options)| (options_name(&service), Route::Options { service, options })));
     routes
+}
+
+/// Returns the route of the replica Service, or `None` while its endpoints are unknown.
+fn read_route(spec: ServiceConfig, desired: &Desired, view: &ClusterView, front: &Front) -> Option<Route> {
+    match if desired.routes.proxies_readers() { front } else { &Front::Primary } {
+        Front::Unchanged => None,
+        Front::Proxies(front) => Some(Route::ProxiedReaders { spec, front: front.clone() }),
+        Front::Primary => {
+            let to = view.readers.clone()?;
+            let leaving = to.iter().filter(|addr| desired.leaving.contains_key(*addr)).cloned().collect();
+            Some(Route::Readers { spec, to, leaving })
+        }
+    }
 }
 
 /// Returns the desired members of each hostgroup. A hostgroup whose members are currently unknown is omitted, which
@@ -294,7 +320,8 @@ impl RouteController {
                 let result = self.reconcile(&target).await;
                 let result = result.map_err(|found| Problem { message: self.secret.redact(&found.message), ..found });
                 self.report(&target, &result, began.elapsed());
-                if result.is_err() { RETRY } else { verify_interval(&target) }
+                let is_handing_over = self.readers.is_handing_over && matches!(target, Route::ProxiedReaders { .. });
+                if result.is_err() || is_handing_over { RETRY } else { verify_interval(&target) }
             } else {
                 self.set_problem(None);
                 STANDBY_POLL
@@ -374,10 +401,12 @@ impl RouteController {
             Route::Readers { spec, to, leaving } => {
                 self.readers.update(&self.context.desired.borrow(), &spec.service);
                 let limit = self.within(crate::k8s::deadline::extended(SERVICE_TIMEOUT));
-                match timeout(limit, self.readers.route_to(spec, to, leaving)).await {
-                    Ok(result) => result.map_err(|error| problem(error.category(), &error)),
-                    Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
-                }
+                update_service(limit, self.readers.route_to(spec, to, leaving)).await
+            }
+            Route::ProxiedReaders { spec, front } => {
+                self.readers.update(&self.context.desired.borrow(), &spec.service);
+                let limit = self.within(crate::k8s::deadline::extended(SERVICE_TIMEOUT));
+                update_service(limit, self.readers.route_through(spec, front)).await
             }
         }
     }
@@ -442,6 +471,7 @@ impl RouteController {
                 texts.join("; ")
             }
             Route::Readers { to, .. } => joined(to),
+            Route::ProxiedReaders { front, .. } => joined(&front.pods.keys().cloned().collect()),
             // The options route no client, so only the condition reports them.
             Route::Options { .. } => {
                 self.set_problem(result.as_ref().err());
@@ -460,6 +490,16 @@ impl RouteController {
         for event in fact.kubernetes() {
             shared.events.cluster(key, &uid, &event);
         }
+    }
+}
+
+async fn update_service(
+    limit: Duration,
+    update: impl Future<Output = Result<bool, RoutingError>>,
+) -> Result<bool, Problem> {
+    match timeout(limit, update).await {
+        Ok(result) => result.map_err(|error| problem(error.category(), &error)),
+        Err(_) => Err(problem(Reason::ApiUnavailable.name(), &"the API server did not respond in time")),
     }
 }
 
@@ -491,7 +531,7 @@ fn verify_interval(route: &Route) -> Duration {
     match route {
         Route::Proxy { .. } | Route::Hostgroups { .. } => Duration::from_secs(2),
         Route::Dns { .. } | Route::Keys { .. } => Duration::from_secs(15),
-        Route::Readers { .. } => Duration::from_secs(30),
+        Route::Readers { .. } | Route::ProxiedReaders { .. } => Duration::from_secs(30),
         Route::Options { options, .. } if *options == ServiceOptions::default() => Duration::from_secs(3600),
         // The Service may not exist yet.
         Route::Options { .. } => Duration::from_secs(5),

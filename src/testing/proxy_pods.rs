@@ -5,14 +5,17 @@ use std::{
     collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{
     Api, ResourceExt,
-    api::{ListParams, Patch, PatchParams},
+    api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
 use tokio::time::sleep;
@@ -52,6 +55,8 @@ struct Node {
     places: Mutex<Vec<Place>>,
     program: PathBuf,
     folder: Folder,
+    /// Whether the pods are bound to a Node object.
+    is_registered: AtomicBool,
 }
 
 impl ProxyPods {
@@ -67,7 +72,8 @@ impl ProxyPods {
     ) -> Result<Self, FixtureError> {
         let places = (0..count).map(|_| Ok(Place { pod: None, process: None, host: topology.add_host()?.0 }));
         let places = Mutex::new(places.collect::<Result<_, FixtureError>>()?);
-        let node = Arc::new(Node { places, program: program.to_owned(), folder: Folder::new()? });
+        let node =
+            Arc::new(Node { places, program: program.to_owned(), folder: Folder::new()?, is_registered: false.into() });
         let (pods, running) = (Api::namespaced(kubernetes.client().clone(), kubernetes.namespace()), Arc::clone(&node));
         let task = tokio::spawn(async move {
             loop {
@@ -77,6 +83,12 @@ impl ProxyPods {
             }
         });
         Ok(Self { _task: AbortOnDropHandle::new(task), node })
+    }
+
+    /// Binds the pods that start from now on to a Node, without which Kubernetes lists them in no Service.
+    #[doc(hidden)]
+    pub fn register_node(&self) {
+        self.node.is_registered.store(true, Ordering::Relaxed);
     }
 
     /// Returns the address for clients on each host. Pods take the first free one.
@@ -128,6 +140,11 @@ impl Node {
             .list(&ListParams::default().labels("mysql.baton.dev/component=proxy"))
             .await
             .map_err(io::Error::other)?;
+        if self.is_registered.load(Ordering::Relaxed) {
+            for pod in &pods {
+                Box::pin(keep_on_node(api, pod)).await.map_err(io::Error::other)?;
+            }
+        }
         let names = BTreeSet::from_iter(pods.iter().map(ResourceExt::name_any));
         for place in self.places().iter_mut() {
             if let (Some(_), Some(process)) = (place.pod.take_if(|(name, _)| !names.contains(name)), &mut place.process)
@@ -175,6 +192,26 @@ impl Node {
         }
         Ok(arguments)
     }
+}
+
+/// Binds a pod to the Node of its namespace and keeps that ready, or completes the pod's deletion.
+async fn keep_on_node(api: &Api<Pod>, pod: &Pod) -> kube::Result<()> {
+    let (name, node) = (pod.name_any(), pod.namespace().unwrap_or_default());
+    if pod.metadata.deletion_timestamp.is_some() {
+        return api.delete(&name, &DeleteParams::default().grace_period(0)).await.map(drop);
+    }
+    let (nodes, params) =
+        (Api::<k8s_openapi::api::core::v1::Node>::all(api.clone().into_client()), PatchParams::apply("kubelet"));
+    let now = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
+    let ready = json!({ "type": "Ready", "status": "True", "lastHeartbeatTime": now });
+    let object = json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": node },
+        "spec": { "unschedulable": true }, "status": { "conditions": [ready] } });
+    if pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()) {
+        return nodes.patch_status(&node, &params.force(), &Patch::Apply(&object)).await.map(drop);
+    }
+    nodes.patch(&node, &params.force(), &Patch::Apply(&object)).await?;
+    let binding = json!({ "metadata": { "name": name }, "target": { "name": node } });
+    api.create_subresource::<_, serde_json::Value>("binding", &name, &PostParams::default(), &binding).await.map(drop)
 }
 
 /// Creates the Secret `app` with the account of the test clients, and returns settings of the proxy that name it.

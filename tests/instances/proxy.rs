@@ -8,6 +8,8 @@ use baton::{
         bank::{INCONSISTENCIES, TABLES},
         drivers::{Drivers, Login},
         proxy_pods,
+        readers::Readers,
+        servers::{self, Account},
         writers::Config,
     },
 };
@@ -61,14 +63,28 @@ fn real_drivers_do_not_notice_a_rolling_update() {
     // A writer of the fixture that reconnects also goes through the proxy, and uses no TLS.
     let password = format!("--from-literal=password={}", cluster.light_load().password);
     cluster.kubectl(&["create", "secret", "generic", "writers", "--from-literal=username=app", &password]);
-    cluster.configure_proxy(&json!({ "certificateSecretName": "certificate", "accountSecretNames": ["writers"] }));
+    cluster.configure_proxy(&json!({
+        "certificateSecretName": "certificate", "accountSecretNames": ["writers"], "includeReplicaService": true,
+    }));
+    until("the replica Service points to the proxies", || {
+        let [primary, replicas] = ["shop", "shop-replicas"].map(|service| cluster.endpoints(service));
+        ensure(primary == replicas, format!("{replicas:?}"))
+    });
+    // kube-proxy applies the endpoints within a second.
+    std::thread::sleep(Duration::from_secs(3));
     let login = Login { addresses: &addresses, account: ("bank", &secret["password"]), ca: &ca };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let modes = [(true, true), (false, false), (true, false), (false, true)];
     let drivers = runtime.block_on(Drivers::start(login, &modes, 3, 1000)).unwrap();
 
+    let replicas = format!("{}:3306", text(&cluster.get("services", "shop-replicas").unwrap()["spec"]["clusterIP"]));
+    let login = servers::options(&replicas.parse().unwrap(), Account::App).db_name(Some("bank"));
+    let readers =
+        runtime.block_on(Readers::start(&[login.user(Some("bank")).pass(Some(&secret["password"]))], 8)).unwrap();
+
     cluster.case("a rolling update");
     cluster.assert_rolls(|| cluster.request(ANNOTATION_RESTART));
+    println!("   {} reads", runtime.block_on(readers.stop()).unwrap());
     for (name, summary) in runtime.block_on(drivers.stop()).unwrap() {
         println!("{name}: {summary:?}");
         let stored = shell.try_sql(&format!("SELECT COUNT(*) FROM transfers WHERE client = '{name}'")).unwrap();

@@ -17,6 +17,8 @@ use crate::{
 };
 
 const STEPS: usize = 400;
+/// `CLIENT_FOUND_ROWS`, `CLIENT_LOCAL_FILES`, `CLIENT_IGNORE_SPACE` and `CLIENT_INTERACTIVE`.
+const OTHER_FLAGS: [u32; 4] = [1 << 1, 1 << 7, 1 << 8, 1 << 10];
 
 const SCHEMA: &str = "CREATE DATABASE other; GRANT ALL ON other.* TO app; CREATE ROLE reader; GRANT reader TO app;
     CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(8)); CREATE TABLE other.t LIKE app.t;
@@ -67,6 +69,19 @@ const RARE: &[&str] = &[
     "PREPARE s FROM 'SELECT #'",
     "EXECUTE s",
     "DEALLOCATE PREPARE s",
+    "DROP TEMPORARY TABLE IF EXISTS t",
+];
+/// Statements about the trackers, which the proxy also uses.
+const TRACKING: &[&str] = &[
+    "SET session_track_schema = # > 4",
+    "SET session_track_state_change = # > 4",
+    "SET session_track_transaction_info = ELT(# % 3 + 1, 'OFF', 'STATE', 'CHARACTERISTICS')",
+    "SET session_track_system_variables = ELT(# % 3 + 1, '', 'sql_mode, TIME_ZONE', 'div_precision_increment')",
+    // MariaDB Connector/J starts like this.
+    "SET sql_mode = CONCAT(@@sql_mode, ',STRICT_TRANS_TABLES'), session_track_system_variables = \
+     CONCAT(@@global.session_track_system_variables, ',transaction_isolation'), NAMES utf8mb4",
+    "SELECT @@session_track_schema, @@session_track_state_change, @@session_track_system_variables",
+    "SHOW VARIABLES LIKE 'session_track%'",
 ];
 /// Statements with one parameter.
 const PREPARED: &[&str] = &[
@@ -164,6 +179,7 @@ impl Pair {
                 (vec![0x1c, 0, 0, 0, 0, 2, 0, 0, 0], Some(index))
             }
             (31, Some(_)) => (vec![0x19, 0, 0, 0, 0], index),
+            (35..41, _) => ([b"\x03", attributes, &random.text(TRACKING)].concat(), None),
             _ => ([b"\x03", attributes, &random.text(COMMON)].concat(), None),
         }
     }
@@ -222,7 +238,8 @@ impl Pair {
 async fn run(lab: &Lab, direct: &Server, seed: u64) {
     let (mut random, mut history) = (Random(seed), Vec::new());
     let flags = [DEPRECATE_EOF, SESSION_TRACK, QUERY_ATTRIBUTES].into_iter().enumerate();
-    let capabilities = flags.filter(|(bit, _)| seed >> bit & 1 == 1).map(|(_, flag)| flag).sum();
+    let shaping: u32 = flags.filter(|(bit, _)| seed >> bit & 1 == 1).map(|(_, flag)| flag).sum();
+    let capabilities = shaping + OTHER_FLAGS.into_iter().filter(|_| random.below(2) == 1).sum::<u32>();
     let closed = || lab.front.proxy.report().total.closed.values().sum::<u64>();
     let (mut pair, mut closed_before) = (Pair::connect(lab, direct, capabilities).await, closed());
     for _ in 0..STEPS {

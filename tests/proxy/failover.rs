@@ -146,3 +146,18 @@ async fn connections_to_other_servers_are_relayed_and_never_moved() {
         lab.front.assert_closed(&mut conn, "ServerNotSupported", 1).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ending_proxy_follows_switchovers_until_its_clients_have_left() {
+    let lab = Lab::start(Series::Mysql84).await;
+    let mut conn = lab.front.connect(true).await;
+    let leave = async {
+        lab.front.switch_over().await;
+        conn.query_drop("DO 1").await.unwrap();
+        assert!(!lab.front.proxy.is_ready());
+        conn.disconnect().await.unwrap();
+    };
+    let drained = tokio::time::timeout(TIMEOUT, lab.front.proxy.drain(TIMEOUT * 2));
+    tokio::join!(drained, leave).0.unwrap();
+    assert_eq!(lab.front.closed("ProxyShutdown"), 0);
+}

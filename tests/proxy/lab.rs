@@ -45,9 +45,10 @@ impl Peers for Neighbor {
 pub struct Front {
     pub proxy: Arc<Proxy>,
     pub address: ServerAddr,
+    pub read_address: ServerAddr,
     assignment: Mutex<Assignment>,
     port: u16,
-    _task: AbortOnDropHandle<std::convert::Infallible>,
+    _tasks: [AbortOnDropHandle<std::convert::Infallible>; 2],
 }
 
 impl Front {
@@ -63,12 +64,15 @@ impl Front {
         let config = rustls::ServerConfig::builder().with_no_client_auth();
         let config =
             config.with_single_cert(vec![key.cert.der().clone()], key.signing_key.serialize_der().try_into().unwrap());
-        let (tls, listener) = (Arc::new(config.unwrap()), TcpListener::bind("127.0.0.1:0").await.unwrap());
-        let (proxy, address) =
-            (Proxy::new(Neighbor(peer)), listener.local_addr().unwrap().to_string().parse().unwrap());
-        let _task =
-            AbortOnDropHandle::new(tokio::spawn(Arc::clone(&proxy).serve(listener, move || Some(tls.clone().into()))));
-        let front = Self { proxy, address, assignment: Mutex::default(), port: server.addr().port(), _task };
+        let (tls, proxy) = (Arc::new(config.unwrap()), Proxy::new(Neighbor(peer)));
+        let serve = async |proxy: Arc<Proxy>| {
+            let (tls, listener) = (Arc::clone(&tls), TcpListener::bind("127.0.0.1:0").await.unwrap());
+            let address = listener.local_addr().unwrap().to_string().parse().unwrap();
+            (address, AbortOnDropHandle::new(tokio::spawn(proxy.serve(listener, move || Some(tls.clone().into())))))
+        };
+        let ((address, writes), (read_address, reads)) = (serve(proxy.clone()).await, serve(proxy.readers()).await);
+        let (assignment, port) = (Mutex::default(), server.addr().port());
+        let front = Self { proxy, address, read_address, assignment, port, _tasks: [writes, reads] };
         front.learn("app", "app").await;
         front.promote().await;
         front

@@ -131,9 +131,12 @@ async fn clients_that_have_not_logged_in_are_limited() {
     let [(mut silent, _), (mut large, _)] =
         [Wire::open(&lab.front.address, "127.0.0.1").await, Wire::open(&lab.front.address, "127.0.0.1").await];
     assert_eq!(error_code(&Wire::open(&lab.front.address, "127.0.0.1").await.1), 1040);
-    large.write_bytes(&[&[0, 0, 2, 1][..], &[0; 32]].concat()).await.unwrap();
-    for wire in [&mut large, &mut silent] {
-        assert_eq!(error_code(&wire.read().await.unwrap().1), 1043);
+    large.write(1, &vec![0; 2 << 16]).await.unwrap();
+    for (wire, limit) in [(&mut large, "is larger than 80 KiB"), (&mut silent, "took longer than 8 s")] {
+        let (sequence, refusal) = wire.read().await.unwrap();
+        assert_eq!((sequence, error_code(&refusal)), (2, 1043));
+        let text = refusal.escape_ascii().to_string();
+        assert!(text.contains("Baton") && text.ends_with(limit), "{text}");
     }
     eventually("both are gone", TIMEOUT, async || Ok(lab.front.proxy.report().connections == 0)).await.unwrap();
     // MySQL counts these errors toward `max_connect_errors`.
@@ -141,4 +144,33 @@ async fn clients_that_have_not_logged_in_are_limited() {
                        WHERE ERROR_NUMBER IN (1043, 1158, 1159)";
     assert_eq!(lab.server().value(interrupted).await.unwrap(), "0");
     assert_eq!(lab.front.proxy.report().refused, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_checks_do_not_fill_the_log_of_the_primary() {
+    let lab = Lab::start(Series::Mysql84).await;
+    let log = || std::fs::read_to_string(lab.server().log()).unwrap();
+    let checks = async |count| {
+        for _ in 0..count {
+            drop(Wire::open(&lab.front.address, "127.0.0.1").await);
+            eventually("its end", TIMEOUT, async || Ok(lab.front.proxy.report().connections == 0)).await.unwrap();
+        }
+    };
+    // Each name that the proxy tries has a chance of one in three.
+    checks(50).await;
+    let before = log();
+    checks(20).await;
+    assert_eq!(log(), before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_with_the_previous_password_moves_without_tls() {
+    let lab = Lab::start(Series::Mysql84).await;
+    lab.run(&["ALTER USER app IDENTIFIED BY 'new' RETAIN CURRENT PASSWORD"]).await;
+    lab.front.learn("other", "other").await;
+    lab.front.assign(|it| it.settings.accounts[0].password.0 = "new".to_owned()).await;
+    lab.front.assign(|it| it.settings.accounts[1].password.0 = "changed".to_owned()).await;
+    let mut conn = lab.front.connect(false).await;
+    lab.front.switch_over().await;
+    conn.ping().await.unwrap();
 }

@@ -4,8 +4,10 @@
 
 mod differential;
 mod failover;
+mod idle;
 mod lab;
 mod logins;
 mod packets;
+mod readers;
 mod state;
 mod wire;

@@ -1,6 +1,6 @@
 //! The state that moves with a connection, and the state that closes it.
 
-use baton::testing::series::Series;
+use baton::testing::{series::Series, wait::until};
 use baton_proxy::control::Hold;
 use mysql_async::{Conn, prelude::Queryable};
 
@@ -107,6 +107,7 @@ async fn state_that_cannot_move_closes_its_connection() {
         ("DO GET_LOCK('a', 0)", "UserLock"),
         ("SELECT takes_lock()", "UserLock"),
         ("CREATE TEMPORARY TABLE a (i INT)", "TemporaryTable"),
+        ("CREATE TEMPORARY TABLE a (i INT); ALTER TABLE a RENAME b; DROP TABLE IF EXISTS a", "TemporaryTable"),
         ("SET @text = 'DO 1'; PREPARE s FROM @text", "SqlPrepare"),
         ("HANDLER t OPEN", "Handler"),
         ("CALL makes_table()", "UnknownState"),
@@ -169,6 +170,7 @@ async fn pause_lets_work_finish() {
     for (start, rest) in [
         ("BEGIN", ["INSERT INTO t VALUES (1)", "COMMIT"]),
         ("LOCK TABLES t WRITE", ["INSERT INTO t VALUES (2)", "UNLOCK TABLES"]),
+        ("CREATE TEMPORARY TABLE u (i INT)", ["INSERT INTO u VALUES (1)", "DROP TABLE u"]),
         ("DO GET_LOCK('a', 0)", ["INSERT INTO t VALUES (3)", "DO RELEASE_LOCK('a')"]),
     ] {
         conn.query_drop(start).await.unwrap();
@@ -182,5 +184,64 @@ async fn pause_lets_work_finish() {
     lab.front.promote().await;
     conn.query_drop("UPDATE t SET id = 1 WHERE id = 1; SELECT ROW_COUNT()").await.unwrap();
     let total = lab.front.proxy.report().total;
-    assert!(total.moved == 4 && total.closed.is_empty(), "{total:?}");
+    assert!(total.moved == 5 && total.closed.is_empty(), "{total:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn connection_moves_once_it_has_dropped_its_temporary_tables() {
+    let lab = Lab::start(Series::Mysql84).await;
+    lab.run(&["CREATE DATABASE other", "GRANT ALL ON other.* TO app"]).await;
+    for (rest, moves) in [
+        (&["DROP TEMPORARY TABLE a", "DROP TABLE IF EXISTS `app`.`b`"][..], true),
+        (&["USE other", "DROP TABLE app.a, app.b"], true),
+        (&["DROP TABLE IF EXISTS a, B"], false),
+        (&["DROP TABLE a, b, missing"], false),
+        (&["USE other", "DROP TABLE IF EXISTS a, b"], false),
+        (&["ALTER TABLE a RENAME c", "DROP TABLE IF EXISTS a, b"], false),
+    ] {
+        let mut conn = lab.front.connect(true).await;
+        for statement in
+            ["CREATE TEMPORARY TABLE a (i INT)", "CREATE TEMPORARY TABLE app.b SELECT 1"].iter().chain(rest)
+        {
+            assert_eq!(conn.query_drop(*statement).await.is_err(), statement.contains("missing"));
+        }
+        conn.ping().await.unwrap();
+        let would_close = lab.front.proxy.report().would_close;
+        assert_eq!(would_close.get("app").map(|it| it["TemporaryTable"]), (!moves).then_some(1), "{rest:?}");
+        lab.front.switch_over().await;
+        assert_eq!(conn.ping().await.is_ok(), moves, "{rest:?}");
+        drop(conn);
+        until("the connection is gone", async || (lab.front.proxy.report().connections == 0).then_some(())).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn connection_moves_after_a_procedure_whose_text_shows_its_state() {
+    let lab = Lab::start(Series::Mysql84).await;
+    let mut owner = lab.front.connect(true).await;
+    for definition in [
+        "run(text TEXT) BEGIN SET @user = 5, @sql = text; PREPARE s FROM @sql; EXECUTE s; DEALLOCATE PREPARE s; END",
+        "prepares() BEGIN SET @sql = 'DO 1'; PREPARE s FROM @sql; END",
+        "nested() CALL run('DO 1')",
+        "shows() SELECT @user",
+    ] {
+        owner.query_drop(format!("CREATE PROCEDURE {definition}")).await.unwrap();
+    }
+    drop(owner);
+    let mut conn = lab.front.connect(true).await;
+    for statement in ["CALL run('DO 1')", "CALL `app`.RUN('SELECT 1')"] {
+        conn.query_drop(statement).await.unwrap();
+        lab.front.switch_over().await;
+        assert_eq!(value(&mut conn, "CALL shows()").await, "5");
+    }
+    for (statement, reason) in [
+        ("CALL run('CREATE TEMPORARY TABLE t (i INT)')", "UnknownState"),
+        ("CALL prepares()", "SqlPrepare"),
+        ("CALL nested()", "UnknownState"),
+    ] {
+        let (mut conn, count) = (lab.front.connect(true).await, lab.front.closed(reason) + 1);
+        conn.query_drop(statement).await.unwrap();
+        lab.front.switch_over().await;
+        lab.front.assert_closed(&mut conn, reason, count).await;
+    }
 }

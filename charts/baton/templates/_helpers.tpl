@@ -294,7 +294,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   verbs: [get, create, patch, delete]
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [create]
+  verbs: [create, update]
 {{- end }}
 {{- if include "baton.usersEnabled" . }}
 - apiGroups: [mysql.baton.dev]
@@ -365,7 +365,7 @@ variables.new.?instances.orValue(null) != null && variables.new.?instances != va
   verbs: [get]
 - apiGroups: [""]
   resources: [services]
-  verbs: [get]
+  verbs: [get{{ if include "baton.proxyEnabled" . }}, patch{{ end }}]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, create, patch]

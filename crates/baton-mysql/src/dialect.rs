@@ -40,6 +40,9 @@ pub const VERSION: &str = "SELECT @@version AS version, @@performance_schema AS 
 /// constant.
 pub(crate) const STARTED: &str = "SELECT CAST(UNIX_TIMESTAMP() - VARIABLE_VALUE AS UNSIGNED) AS started \
     FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
+/// Shows `max_connections`, and the number of connections.
+pub(crate) const CONNECTION_USE: [&str; 2] =
+    ["SHOW GLOBAL VARIABLES LIKE 'max_connections'", "SHOW GLOBAL STATUS LIKE 'Threads_connected'"];
 /// Selects the CA file that the server uses to verify certificates.
 pub const SSL_CA: &str = "SELECT @@ssl_ca AS ssl_ca";
 /// Stores the server's current time in the session, as the reference for statement deadlines. `SYSDATE` returns the

@@ -167,6 +167,19 @@ impl MysqlServers {
         self.options.borrow().replication.is_some() || self.inventory().replica_account().is_some()
     }
 
+    /// Returns a server's `max_connections` and the number of its connections, or `None` if it does not tell them in time.
+    #[doc(hidden)]
+    pub async fn connection_use(&self, addr: &ServerAddr) -> Option<[u64; 2]> {
+        let (options, hints) = (self.options.borrow().clone(), ConnectionHints::default());
+        let mut session = Session::connect(addr, &options, &hints, "baton/check", options.connect_ms).await.ok()?;
+        let mut numbers = [0; 2];
+        for (number, text) in numbers.iter_mut().zip(crate::dialect::CONNECTION_USE) {
+            *number = session.text_rows(text, text, options.connect_ms).await.ok()?.first()?.get(1)?.parse().ok()?;
+        }
+        session.close().await;
+        Some(numbers)
+    }
+
     /// Opens the standby session for a server if there is none, so that a recovery does not have to connect first.
     ///
     /// # Errors

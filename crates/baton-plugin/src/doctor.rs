@@ -9,7 +9,10 @@ use std::collections::BTreeSet;
 use baton_api::v1alpha1::{
     MysqlCluster,
     mysql_cluster::{
-        AnalysisStatus, TlsMode, instances::names::UP_TO_DATE, proxy::PROXY_READY, standby::STANDBY_READY,
+        AnalysisStatus, TlsMode,
+        instances::names::UP_TO_DATE,
+        proxy::{PROXY_READY, WOULD_CLOSE},
+        standby::STANDBY_READY,
     },
 };
 use baton_client::render::{cluster::condition, instances, pods::PodNames, times};
@@ -99,7 +102,9 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let proxy = condition(cluster, PROXY_READY).filter(|proxy| proxy.status == "False");
     let conditions =
         weak.into_iter().chain(condition(cluster, "SpecWarning").filter(|it| !is_about_hooks(it))).chain(proxy);
-    open.into_iter().chain(conditions.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
+    let unmovable = condition(cluster, PROXY_READY).and_then(|it| it.message.get(it.message.find(WOULD_CLOSE)?..));
+    let unmovable = unmovable.map(|forecast| ("UnmovableConnections", forecast.to_owned()));
+    open.into_iter().chain(unmovable).chain(conditions.map(|it| (it.reason.as_str(), it.message.clone()))).collect()
 }
 
 /// Returns the report for one cluster in the form used for `-o json` and `-o yaml`.
@@ -324,5 +329,14 @@ mod tests {
         set(&mut stalled, "Stalled", "True", "ServiceOptionsRefused", "invalid range");
         let (text, passed) = examine(&cluster(stalled), &PodNames::default(), now());
         assert!(!passed && text.contains("invalid range"), "{text}");
+    }
+
+    #[test]
+    fn connections_that_cannot_move_are_a_warning() {
+        let (mut object, forecast) = (healthy(), format!("{WOULD_CLOSE} 3 connections"));
+        let ready = json!({ "type": PROXY_READY, "status": "True", "reason": "Proxying",
+            "message": format!("all is well; {forecast}"), "lastTransitionTime": "2026-01-01T00:00:00Z" });
+        object["status"]["conditions"].as_array_mut().unwrap().push(ready);
+        assert!(warnings(&cluster(object)).contains(&("UnmovableConnections", forecast)));
     }
 }

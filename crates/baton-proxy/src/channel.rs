@@ -117,13 +117,28 @@ impl Channel {
         loop {
             if let Some((length, sequence)) = header(self.unread()) {
                 if length > LOGIN_PACKET_MAX {
-                    return Err(Malformed.into());
+                    self.sequence = sequence.wrapping_add(1);
+                    self.skip(HEADER + length).await?;
+                    return Err(io::Error::other(format!("a packet is larger than {} KiB", LOGIN_PACKET_MAX >> 10)));
                 }
                 if let Some(payload) = self.unread().get(HEADER..HEADER + length).map(<[u8]>::to_vec) {
                     self.consume(HEADER + length);
                     self.sequence = sequence.wrapping_add(1);
                     return Ok(payload);
                 }
+            }
+            self.fill().await?;
+        }
+    }
+
+    /// Discards input. Closing a socket with unread input would also discard the error that is sent before.
+    async fn skip(&mut self, mut count: usize) -> io::Result<()> {
+        loop {
+            let available = count.min(self.unread().len());
+            self.consume(available);
+            count -= available;
+            if count == 0 {
+                return Ok(());
             }
             self.fill().await?;
         }

@@ -17,15 +17,16 @@ use self::{forward::Command, moving::Standby};
 use crate::{
     Proxy,
     channel::{self, Channel},
-    control::{Hold, Reason},
+    control::{Hold, Reason, Server},
     decide::{Demand, Link, Step, next_step},
     plan::Plan,
     protocol::{
-        HEADER, Malformed,
+        Capabilities, HEADER, Malformed,
         auth::{Challenge, Password},
         command,
         handshake::Login,
-        outcome::{ServerError, Tracking},
+        outcome::ServerError,
+        tracking::Tracking,
     },
     registry::{SLOW, Slot},
     session::Session,
@@ -38,6 +39,8 @@ const SHUTDOWN_SPREAD: Duration = Duration::from_secs(10);
 const SHUTDOWN_IDLE: Duration = Duration::from_millis(600);
 /// Time for which a user-level lock counts as a part of some work. A later switchover does not wait for its release.
 const WORK_MAX: Duration = Duration::from_secs(5);
+/// Further pause of an idle connection after a primary has had no room for it.
+const CROWDED_PAUSE: Duration = Duration::from_secs(5);
 /// Error with which MySQL announces that it closes an idle connection.
 const IDLE_TIMEOUT_ERROR: u16 = 4031;
 
@@ -81,7 +84,6 @@ struct Connection {
     password: Option<Password>,
     /// The client's proof of a password that the proxy does not know. The operator may still send that password.
     proof: Option<Box<(Challenge, Vec<u8>)>>,
-    tracking: Tracking,
     session: Session,
     upstream: Option<Upstream>,
     standby: Option<Standby>,
@@ -89,8 +91,14 @@ struct Connection {
     generation: u64,
     /// Whether the server reports the changes of the session.
     is_tracked: bool,
-    /// Set once the server connection is lost: whether the server has been unavailable since.
-    lost: Option<bool>,
+    /// For a reader: the GTIDs that it may have seen on the last server that it has left.
+    seen: Option<String>,
+    /// Whether a reader has joined its server only for a `KILL`, without waiting for those GTIDs.
+    is_visiting: bool,
+    /// The time at which the server connection failed.
+    lost: Option<Instant>,
+    /// Whether the primary has refused the last attempt to move because of a limit on connections.
+    is_crowded_out: bool,
     /// The end of the last command or attempt to move.
     idle_since: Instant,
     /// The time of the last statement that starts work outside a transaction, as `GET_LOCK` does.
@@ -109,6 +117,7 @@ pub(crate) async fn run(proxy: Arc<Proxy>, socket: TcpStream, address: IpAddr, t
         client.push(&ServerError::new(1040, b"08004", message).encode_as_greeting());
         return client.close().await;
     };
+    let seen = plan.borrow().readers.is_some().then(String::new);
     let (login, session, idle_since) = (Login::default(), Session::default(), Instant::now());
     let mut connection = Connection {
         proxy,
@@ -120,13 +129,15 @@ pub(crate) async fn run(proxy: Arc<Proxy>, socket: TcpStream, address: IpAddr, t
         login,
         password: None,
         proof: None,
-        tracking: Tracking::None,
         session,
         upstream: None,
         standby: None,
         generation: 0,
         is_tracked: false,
+        seen,
+        is_visiting: false,
         lost: None,
+        is_crowded_out: false,
         idle_since,
         work_began: None,
         is_waiting: false,
@@ -141,9 +152,9 @@ impl Drop for Connection {
     }
 }
 
-/// Waits until the primary is no longer that of `generation`.
-async fn replaced(plan: &mut watch::Receiver<Plan>, generation: u64) {
-    drop(plan.wait_for(|plan| plan.generation != generation).await);
+/// Waits until the primary is no longer that of `generation`, or a reader's `server` has failed.
+async fn replaced(plan: &mut watch::Receiver<Plan>, generation: u64, server: &Server) {
+    drop(plan.wait_for(|plan| plan.generation != generation || plan.failed.contains(&server.address)).await);
 }
 
 async fn sleep_until_some(time: Option<Instant>) {
@@ -192,24 +203,41 @@ impl Connection {
         }
     }
 
+    /// Returns the entries that the client gets. `is_untracked` means that the server has the client's trackers now.
+    fn tracking(&self, is_untracked: bool) -> Tracking {
+        match self.login.capabilities.contains(Capabilities::SESSION_TRACK) {
+            false => Tracking::None,
+            true if is_untracked || !self.is_tracked => Tracking::All,
+            true => Tracking::Only(Arc::clone(&self.session.trackers)),
+        }
+    }
+
+    fn is_reader(&self) -> bool {
+        self.seen.is_some()
+    }
+
     fn link(&self) -> Link {
         let unknown_password = self.password.is_none().then_some(Reason::PasswordUnknown);
         let never_movable = if self.is_tracked { unknown_password } else { Some(Reason::ServerNotSupported) };
         let is_working =
             self.session.may_have_work() && self.work_began.is_some_and(|began| began.elapsed() < WORK_MAX);
-        let is_slow = self.slot.lock().is_slow;
-        Link { generation: self.generation, is_open: self.upstream.is_some(), never_movable, is_slow, is_working }
+        let (is_slow, is_open, has_standby) =
+            (self.slot.lock().is_slow, self.upstream.is_some(), self.standby.is_some());
+        let replica = self.upstream.as_ref().filter(|_| self.is_reader()).map(|it| (&it.server, self.plan.borrow()));
+        let is_dismissed = replica.as_ref().is_some_and(|(server, plan)| plan.dismisses(server));
+        let has_failed = replica.is_some_and(|(server, plan)| plan.failed.contains(&server.address));
+        let (generation, is_lost) = (self.generation, self.lost.is_some() || has_failed);
+        Link { generation, is_open, never_movable, is_slow, is_working, has_standby, is_dismissed, is_lost }
     }
 
     /// Returns the next step. A later change of the plan wakes the task.
     fn next_step(&mut self, demand: Demand) -> (Step, Hold) {
-        if self.proof.is_some() && self.plan.borrow().hold != Hold::None {
+        // `link` reads the plan too.
+        self.plan.mark_unchanged();
+        if self.proof.is_some() && !self.plan.borrow().is_steady() {
             self.find_password();
         }
-        let (link, plan) = (self.link(), self.plan.borrow_and_update());
-        if let Some(was_unavailable) = &mut self.lost {
-            *was_unavailable |= plan.is_changing();
-        }
+        let (link, plan) = (self.link(), self.plan.borrow());
         (next_step(&plan, link, &self.session, demand), plan.hold)
     }
 
@@ -224,9 +252,12 @@ impl Connection {
         let has_work = self.session.open_work().is_some() || link.is_working;
         activity.busy_since = activity.busy_since.filter(|_| has_work && link.is_open);
         activity.is_unread = link.is_open && link.never_movable.is_none() && self.session.should_be_read();
+        activity.is_releasable = link.is_releasable(&self.session);
+        let since = || activity.held.map_or_else(Instant::now, |(_, since)| since);
+        activity.held = self.session.held().map(|reason| (reason, since()));
         (activity.generation, activity.unmovable) =
             (self.generation, link.never_movable.or(self.session.unmovable_state()));
-        activity.server_id = self.upstream.as_ref().map_or(0, |upstream| upstream.greeting.connection_id);
+        activity.server = self.upstream.as_ref().map(|it| (Arc::clone(&it.server), it.greeting.connection_id));
     }
 
     /// Notes the end of a command.
@@ -251,24 +282,35 @@ impl Connection {
                 return Ok(command);
             }
             let (step, hold) = self.next_step(Demand::None);
-            let due = step.idle_delay(hold).map(|delay| self.idle_since + delay);
-            let moves = (step == Step::Move).then(|| Arc::clone(&self.proxy));
-            let permit = async {
+            let due = step.idle_delay(hold, self.is_reader()).map(|delay| self.idle_since + delay);
+            let due = due.map(|due| due + if self.is_crowded_out { CROWDED_PAUSE } else { Duration::ZERO });
+            let due = due.filter(|_| step != Step::Move || closing.is_none());
+            let paced = matches!(step, Step::Move | Step::Release).then(|| Arc::clone(&self.proxy));
+            let turn = async {
                 sleep_until_some(due).await;
-                Some(moves.as_ref()?.idle_moves.acquire().await)
+                let proxy = paced.as_ref()?;
+                match step {
+                    Step::Move => Box::pin(proxy.pace.idle_move(proxy.plan.subscribe())).await,
+                    _ => proxy.pace.release().await,
+                }
             };
             tokio::select! {
                 biased;
                 () = sleep_until_some(closing) => return Err(Reason::ProxyShutdown.into()),
                 () = server_closed_or_sent(&mut self.upstream) => self.lose_server()?,
                 read = self.client.fill() => read?,
-                _ = self.plan.changed() => {
+                // A connection in the queue for a move gets the plan with its turn.
+                _ = self.plan.changed(), if step != Step::Move => {
                     self.find_password();
                     self.publish();
                 }
-                _permit = permit => {
+                _turn = turn => {
+                    if step == Step::Move && self.plan.borrow().stopping.is_some() {
+                        continue;
+                    }
                     let since = *idle_step_since.get_or_insert_with(Instant::now);
-                    if Box::pin(self.take_step(step, since)).await? {
+                    // The wait for a read-only primary begins when it can be reached.
+                    if Box::pin(self.take_step(step, since)).await? || self.proxy.registry().problem.is_some() {
                         idle_step_since = None;
                     }
                     self.idle_since = Instant::now();
@@ -314,7 +356,7 @@ impl Connection {
             (_, true) => return Ok(()),
         };
         self.publish();
-        self.slot.lock().busy_since = None;
+        self.slot.lock().note_held();
         self.prepare_standby();
         let deadline = (!self.is_held_as_slow()).then(|| since + self.plan.borrow().hold_timeout());
         tokio::select! {
@@ -322,9 +364,15 @@ impl Connection {
             () = server_closed_or_sent(&mut self.upstream) => self.lose_server(),
             _ = self.plan.changed() => Ok(()),
             () = client_disconnected(&mut self.client, HEADER + command.head_length()) => Err(End::Client),
-            () = sleep_until_some(deadline) => Err(Reason::NoPrimary.into()),
+            () = sleep_until_some(deadline) => {
+                Err(if self.is_crowded_out { Reason::TooManyConnections } else { self.lack_of_servers() }.into())
+            }
             () = sleep_until_some(pause) => Ok(()),
         }
+    }
+
+    fn lack_of_servers(&self) -> Reason {
+        if self.is_reader() { Reason::NoReplica } else { Reason::NoPrimary }
     }
 
     /// Takes a step that does not involve the client. Returns false if it has to be repeated later.
@@ -332,7 +380,8 @@ impl Connection {
         let is_done = match step {
             Step::Forward | Step::Hold => true,
             Step::Read => self.read_state(true).await.map(|()| true)?,
-            Step::Move => self.move_to_primary(since).await?,
+            Step::Release => self.release().await.map(|()| true)?,
+            Step::Move => self.move_to(None, since).await?,
             Step::Close(reason) => return Err(reason.into()),
         };
         self.publish();
@@ -342,7 +391,7 @@ impl Connection {
     /// Drops a server connection that has failed between two commands.
     fn lose_server(&mut self) -> Result<(), End> {
         let Some(upstream) = self.upstream.take() else { return Ok(()) };
-        (self.lost, self.idle_since) = (Some(false), Instant::now());
+        (self.lost, self.idle_since) = (Some(Instant::now()), Instant::now());
         self.publish();
         let sent = upstream.channel.unread();
         if sent.get(HEADER..).and_then(ServerError::parse).is_some_and(|error| error.code == IDLE_TIMEOUT_ERROR) {

@@ -25,11 +25,20 @@ pub struct Assignment {
     pub primary: Option<Server>,
     /// Whether the proxy keeps its primary, because the operator does not know of a writable one yet.
     pub keeps_primary: bool,
-    /// The server that is about to become the primary. Busy connections log in to it in advance.
+    /// The server that is about to become the primary. Busy connections log in to it in advance, and idle ones leave
+    /// the current primary.
     pub next: Option<Server>,
+    /// The servers for the clients of the replica Service. `None` keeps the previous ones.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub readers: Option<Vec<Server>>,
+    /// The servers that have failed. Their readers are closed.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed: Vec<ServerAddr>,
     /// The connections to hold for a switchover.
     pub hold: Hold,
-    /// Time after which `hold` ends by itself, in milliseconds.
+    /// Time after which `hold` and `next` end by themselves, in milliseconds.
     pub hold_ms: u64,
     /// Longest delay of the response while connections that `hold` concerns are still busy, in milliseconds.
     pub wait_ms: u64,
@@ -120,12 +129,18 @@ pub struct Report {
     pub problem: Option<String>,
     /// Number of client connections.
     pub connections: u64,
-    /// Number of connections that the hold concerns, and that are still busy.
+    /// Number of connections that the hold concerns and that are still busy, or that are idle and have yet to leave.
     pub unsettled: u64,
     /// Number of connections that have not left an earlier primary yet.
     pub pending: u64,
     /// Number of connections whose login or state can never move. Locks, cursors and transactions do not count.
     pub unmovable: BTreeMap<String, u64>,
+    /// Number of connections that a switchover would close now, by user name and reason. Earlier releases leave it out.
+    #[doc(hidden)]
+    pub would_close: BTreeMap<String, BTreeMap<String, u64>>,
+    /// Number of those connections that came through the replica Service, or `None` if the proxy has no port for them.
+    #[doc(hidden)]
+    pub readers: Option<u64>,
     /// Number of clients that were refused because of `max_connections`.
     pub refused: u64,
     /// The counts since the process started.
@@ -195,7 +210,7 @@ reasons! {
     OpenCursor = "it had an open cursor, or parameter data that it had not used yet",
     TableLock = "it held table locks or the backup lock",
     UserLock = "it held a lock of GET_LOCK()",
-    TemporaryTable = "it had created a temporary table",
+    TemporaryTable = "it had a temporary table",
     SqlPrepare = "it had a statement of the SQL command PREPARE that the proxy cannot repeat",
     Handler = "it had used HANDLER",
     BinlogStream = "it read the binary log",
@@ -209,6 +224,9 @@ reasons! {
     NoPrimary = "there was no primary in time",
     ClosedByServer = "the server closed it, for example after KILL or wait_timeout",
     ProxyShutdown = "the proxy was shutting down",
+    TooManyConnections = "the server had reached max_connections, or the account its max_user_connections",
+    ReplicaLost = "its replica closed it or failed, and another one might have shown older data",
+    NoReplica = "there was no server in time that had all the data which it may have seen",
 }
 
 impl fmt::Display for Reason {

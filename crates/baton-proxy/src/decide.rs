@@ -7,6 +7,10 @@
 //!     +-- server lost, outside a transaction ----+                      +--> closed, if its state cannot move
 //!     +-- new primary or server lost, with open work --> closed
 //! ```
+//!
+//! An idle connection leaves its server while a switchover is prepared. It moves afterwards, or with its next command.
+//!
+//! A reader is never held. It leaves a dismissed replica between two transactions, and stays if its state cannot move.
 
 use std::time::Duration;
 
@@ -29,6 +33,20 @@ pub(crate) struct Link {
     pub(crate) is_slow: bool,
     /// Whether it has recently begun work that is no transaction, such as that under a user-level lock.
     pub(crate) is_working: bool,
+    /// Whether it logs in to the next primary in advance, because it is in use.
+    pub(crate) has_standby: bool,
+    /// Whether it is a reader that should leave its server.
+    pub(crate) is_dismissed: bool,
+    /// Whether the server connection has failed.
+    pub(crate) is_lost: bool,
+}
+
+impl Link {
+    /// Checks whether the session should leave its server before a switchover.
+    pub(crate) fn is_releasable(self, session: &Session) -> bool {
+        let obstacle = self.never_movable.or(session.open_work()).or(session.unmovable_state());
+        self.is_open && !self.has_standby && !session.may_have_work() && obstacle.is_none()
+    }
 }
 
 /// The client's demand.
@@ -50,6 +68,8 @@ pub(crate) enum Step {
     Hold,
     /// Read the session's state from the server.
     Read,
+    /// Read the state, and close the server connection.
+    Release,
     /// Log in to the primary, and restore the state.
     Move,
     Close(Reason),
@@ -58,10 +78,11 @@ pub(crate) enum Step {
 impl Step {
     /// Returns how long a client must be idle before this step is taken without a command. Busy connections then go first,
     /// and a client has time for a follow-up.
-    pub(crate) fn idle_delay(self, hold: Hold) -> Option<Duration> {
+    pub(crate) fn idle_delay(self, hold: Hold, is_reader: bool) -> Option<Duration> {
         let delay_ms = match self {
             Self::Forward | Self::Hold => return None,
-            Self::Close(_) => 0,
+            Self::Release if is_reader => 300,
+            Self::Close(_) | Self::Release => 0,
             Self::Read if hold == Hold::Slow => 500,
             Self::Read => 20,
             Self::Move => 300,
@@ -71,7 +92,13 @@ impl Step {
 }
 
 pub(crate) fn next_step(plan: &Plan, link: Link, session: &Session, demand: Demand) -> Step {
+    if plan.readers.is_some() {
+        return next_step_of_reader(link, session, demand);
+    }
     let is_usable = link.is_open && link.generation == plan.generation;
+    if is_usable && demand == Demand::None && plan.is_preparing() && link.is_releasable(session) {
+        return Step::Release;
+    }
     if is_usable && plan.primary.is_some() && plan.hold == Hold::None {
         return Step::Forward;
     }
@@ -82,7 +109,7 @@ pub(crate) fn next_step(plan: &Plan, link: Link, session: &Session, demand: Dema
     if !is_usable {
         return match link.never_movable.or(session.obstacle()) {
             Some(reason) => Step::Close(reason),
-            None if plan.is_changing() => Step::Hold,
+            None if plan.is_changing() && demand != Demand::None => Step::Hold,
             None => Step::Move,
         };
     }
@@ -102,6 +129,15 @@ pub(crate) fn next_step(plan: &Plan, link: Link, session: &Session, demand: Dema
     }
 }
 
+fn next_step_of_reader(link: Link, session: &Session, demand: Demand) -> Step {
+    match link {
+        Link { is_lost: true, .. } => Step::Close(Reason::ReplicaLost),
+        Link { is_open: false, .. } => Step::Move,
+        Link { is_dismissed: true, .. } if demand != Demand::FollowUp && link.is_releasable(session) => Step::Release,
+        Link { .. } => Step::Forward,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -110,7 +146,16 @@ mod tests {
         scan::tests::scan,
     };
 
-    const LINK: Link = Link { generation: 1, is_open: true, never_movable: None, is_slow: false, is_working: false };
+    const LINK: Link = Link {
+        generation: 1,
+        is_open: true,
+        never_movable: None,
+        is_slow: false,
+        is_working: false,
+        has_standby: false,
+        is_dismissed: false,
+        is_lost: false,
+    };
 
     /// Returns the plan after the primary `a`, and then this one.
     fn plan(primary: Option<&str>, hold: Hold) -> Plan {
@@ -156,5 +201,22 @@ mod tests {
         assert_eq!([step(LINK, "DO 1"), step(LINK, "CALL p()")], [Step::Hold, Step::Read]);
         let lost = Link { is_open: false, ..LINK };
         assert_eq!([step(lost, "DO 1"), step(lost, "CALL p()")], [Step::Hold, Step::Close(Reason::UnknownState)]);
+    }
+
+    #[test]
+    fn idle_connection_leaves_before_a_switchover_unless_it_is_in_use_or_would_lose_state() {
+        let mut preparing = plan(Some("a"), Hold::None);
+        preparing.next = preparing.primary.clone();
+        let step = |link, text, demand| next_step(&preparing, link, &session(Some(text)), demand);
+        assert_eq!([Demand::None, Demand::Command].map(|it| step(LINK, "DO 1", it)), [Step::Release, Step::Forward]);
+        for (link, text) in [
+            (Link { has_standby: true, ..LINK }, "DO 1"),
+            (Link { never_movable: Some(Reason::PasswordUnknown), ..LINK }, "DO 1"),
+            (LINK, "DO GET_LOCK('a', 0)"),
+            (LINK, "CREATE TEMPORARY TABLE t (i INT)"),
+        ] {
+            assert_eq!(step(link, text, Demand::None), Step::Forward, "{text}");
+        }
+        assert_eq!(step(Link { is_open: false, ..LINK }, "DO 1", Demand::Command), Step::Move);
     }
 }

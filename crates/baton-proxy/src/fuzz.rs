@@ -6,8 +6,9 @@ use crate::{
         auth::{self, Challenge},
         command,
         handshake::{Greeting, Login},
-        outcome::{ServerError, Tracking},
+        outcome::ServerError,
         response::{Response, Shape},
+        tracking::Tracking,
     },
     scan::{Scanner, Syntax},
     session::{Execution, Session, sql::Answer},
@@ -28,7 +29,8 @@ pub fn parse(input: &[u8]) {
     auth::admits(bytes.get(..300).unwrap_or(bytes), [10, 0, 0, settings].into());
     let shapes = [Shape::Results, Shape::Cursor, Shape::Rows, Shape::Prepared(1)];
     let shape = shapes.into_iter().nth(usize::from(settings >> 6)).unwrap_or(Shape::Text);
-    let response = || Response::new(shape, flag(2), if flag(3) { Tracking::All } else { Tracking::None });
+    let response =
+        || Response::new(shape, flag(2), if flag(3) { Tracking::Only(<_>::default()) } else { Tracking::None });
     let [whole, pieces] = [bytes.len().max(1), 3].map(|size| {
         let mut scanner = Scanner::new(Syntax { no_backslash_escapes: flag(0), double_bytes: flag(1) });
         bytes.chunks(size).for_each(|piece| scanner.feed(piece));

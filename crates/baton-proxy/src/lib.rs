@@ -10,6 +10,7 @@
 //! | `session` | the state of a session, and the SQL that reads and restores it | no |
 //! | `decide` | what a connection does next | no |
 //! | [`control`], `plan`, `registry` | the operator's instruction, and the report | no |
+//! | `pace` | the order and the rate of logins | timers |
 //! | `channel`, `upstream` | sockets | yes |
 //! | `connection` | the task of one client | yes |
 //!
@@ -21,6 +22,7 @@ mod connection;
 pub mod control;
 mod decide;
 pub mod fuzz;
+mod pace;
 mod plan;
 mod protocol;
 mod proxy;

@@ -2,12 +2,13 @@
 
 use std::{io, sync::Arc, time::Duration};
 
+use baton_core::model::id::ServerAddr;
 use baton_mysql::options::{Pem, Tls, TlsMode};
 use rustls::ClientConfig;
 use tokio::time::Instant;
 
 use crate::{
-    control::{Assignment, Hold, Server, Settings, Verification},
+    control::{Account, Assignment, Hold, Server, Settings, Verification},
     protocol::auth::Password,
 };
 
@@ -22,6 +23,10 @@ pub(crate) struct Plan {
     pub(crate) generation: u64,
     pub(crate) next: Option<Arc<Server>>,
     pub(crate) hold: Hold,
+    /// The servers of a plan for readers. Such a plan has no primary and no holds, and its generation never changes.
+    pub(crate) readers: Option<Arc<[Arc<Server>]>>,
+    /// The servers that have failed, in a plan for readers.
+    pub(crate) failed: Arc<[ServerAddr]>,
     /// `None` before the first assignment.
     pub(crate) access: Option<Arc<Access>>,
     /// The time at which the proxy began to close its connections.
@@ -33,23 +38,36 @@ pub(crate) struct Plan {
 pub(crate) struct Access {
     pub(crate) settings: Settings,
     pub(crate) tls: Arc<ClientConfig>,
+    /// The passwords that each account had before its last change. MySQL can still accept them.
+    earlier: Vec<Account>,
 }
 
 impl Access {
     /// The TLS configuration has no client certificate, because it would pass for that of every client.
-    fn new(settings: Settings) -> io::Result<Self> {
+    fn new(settings: Settings, before: Option<&Self>) -> io::Result<Self> {
         let (mode, ca) = match settings.verification {
             Verification::None => (TlsMode::Required, None),
             Verification::Ca => (TlsMode::VerifyCa, settings.ca.clone()),
             Verification::Identity => (TlsMode::VerifyIdentity, settings.ca.clone()),
         };
         let tls = Tls::new(mode, ca.map(|ca| Pem(ca.into())), None, [].into()).client_config()?;
-        Ok(Self { settings, tls: Arc::new(tls) })
+        let earlier = before.map(|before| before.replaced_by(&settings.accounts)).unwrap_or_default();
+        Ok(Self { settings, tls: Arc::new(tls), earlier })
+    }
+
+    /// Returns the value of `earlier` that goes with `accounts`.
+    fn replaced_by(&self, accounts: &[Account]) -> Vec<Account> {
+        let has_user = |all: &[Account], account: &Account| all.iter().any(|it| it.user == account.user);
+        let mut earlier = Vec::from_iter(self.settings.accounts.iter().filter(|it| !accounts.contains(it)).cloned());
+        earlier.extend(Vec::from_iter(self.earlier.iter().filter(|it| !has_user(&earlier, it)).cloned()));
+        earlier.retain(|it| has_user(accounts, it));
+        earlier
     }
 
     /// Returns the passwords that the operator knows for a user name.
     pub(crate) fn passwords(&self, user: &[u8]) -> impl Iterator<Item = Password> {
-        let accounts = self.settings.accounts.iter().filter(move |account| account.user.as_bytes() == user);
+        let accounts =
+            self.settings.accounts.iter().chain(&self.earlier).filter(move |account| account.user.as_bytes() == user);
         accounts.map(|account| account.password.0.as_bytes().to_vec().into())
     }
 }
@@ -60,7 +78,7 @@ impl Plan {
         let Assignment { epoch, primary, keeps_primary, next, hold, settings, .. } = assignment;
         let has_settings = self.access.as_ref().is_some_and(|access| access.settings == settings);
         if !has_settings {
-            self.access = Some(Arc::new(Access::new(settings)?));
+            self.access = Some(Arc::new(Access::new(settings, self.access.as_deref())?));
         }
         let (primary, next) =
             (if keeps_primary { self.primary.clone() } else { primary.map(Arc::new) }, next.map(Arc::new));
@@ -73,14 +91,29 @@ impl Plan {
         Ok(!(is_same && has_settings))
     }
 
-    /// Returns the server of the connections of a generation, unless it has been replaced.
-    pub(crate) fn server_of(&self, generation: u64) -> Option<&Server> {
-        self.last_primary.as_deref().filter(|_| generation == self.generation)
+    /// Returns the server for a new connection, or for one that moves.
+    pub(crate) fn target(&self) -> Option<Arc<Server>> {
+        self.readers.as_deref().map_or(self.primary.as_ref(), fastrand::choice).cloned()
     }
 
-    /// Checks whether the operator is replacing the primary.
+    /// Checks whether readers should leave `server`, and have another one.
+    pub(crate) fn dismisses(&self, server: &Server) -> bool {
+        self.readers.as_deref().is_some_and(|all| !all.is_empty() && all.iter().all(|it| it.address != server.address))
+    }
+
+    /// Checks whether connections have to wait for a server.
     pub(crate) fn is_changing(&self) -> bool {
-        self.primary.is_none() || self.hold == Hold::All
+        self.readers.as_deref().map_or(self.primary.is_none(), <[_]>::is_empty) || self.hold == Hold::All
+    }
+
+    /// Checks whether a switchover is being prepared, while connections still use the old primary.
+    pub(crate) fn is_preparing(&self) -> bool {
+        self.next.is_some() && !self.is_changing()
+    }
+
+    /// Checks whether there is a server, and no change of the primary has begun.
+    pub(crate) fn is_steady(&self) -> bool {
+        !self.is_changing() && self.next.is_none() && self.hold == Hold::None
     }
 
     pub(crate) fn hold_timeout(&self) -> Duration {

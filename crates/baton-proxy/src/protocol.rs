@@ -6,6 +6,7 @@ pub(crate) mod command;
 pub(crate) mod handshake;
 pub(crate) mod outcome;
 pub(crate) mod response;
+pub(crate) mod tracking;
 
 /// Size of a packet's header: three bytes of length, and the sequence number.
 pub(crate) const HEADER: usize = 4;

@@ -9,7 +9,7 @@ use std::{
 use tokio::time::Instant;
 
 use crate::{
-    control::{Counts, Hold, Reason, Report},
+    control::{Counts, Hold, Location, Reason, Report, Server},
     plan::Plan,
 };
 
@@ -23,11 +23,15 @@ const PAUSE_AGE_MAX: Duration = Duration::from_secs(2);
 const SLOW_HOLD_AGE_MAX: Duration = Duration::from_secs(60);
 /// Time for which connections that lost their server count toward a failover that starts afterwards.
 const BEFORE_FAILOVER: Duration = Duration::from_secs(5);
+/// Age from which a transaction, a cursor or a lock counts as one that a switchover would close.
+const HELD_LONG: Duration = Duration::from_secs(5);
+/// Number of accounts that a report names. The others count under an empty name.
+const ACCOUNTS_MAX: usize = 32;
 /// Number of changes of primary whose counts are kept.
 const CHANGES_KEPT: usize = 16;
 
 /// The facts that a connection publishes about itself.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Activity {
     /// The start of the command, transaction or login that is in progress.
     pub(crate) busy_since: Option<Instant>,
@@ -35,23 +39,35 @@ pub(crate) struct Activity {
     pub(crate) is_slow: bool,
     /// Whether a switchover should wait until its state has been read.
     pub(crate) is_unread: bool,
+    /// Whether it should leave its server before a switchover.
+    pub(crate) is_releasable: bool,
+    /// Its transaction, cursor or lock, and the time since which it has had one.
+    pub(crate) held: Option<(Reason, Instant)>,
     /// Whether it is logging in to the next primary in advance.
     pub(crate) is_preparing: bool,
     /// Whether its command never ends, like that for a binary log.
     pub(crate) is_streaming: bool,
     /// The plan's generation in which its server was the primary, or 0 before it has one.
     pub(crate) generation: u64,
-    /// Its ID on that server.
-    pub(crate) server_id: u32,
+    /// Its server, and its ID there, while it has a connection to one.
+    pub(crate) server: Option<(Arc<Server>, u32)>,
     pub(crate) unmovable: Option<Reason>,
 }
 
 impl Activity {
+    /// Notes that its command waits for the end of a hold, or for a primary.
+    pub(crate) fn note_held(&mut self) {
+        (self.busy_since, self.is_releasable) = (None, false);
+    }
+
     /// Checks whether a switchover should still wait for this connection.
-    fn is_unsettled(&self, hold: Hold, now: Instant) -> bool {
+    fn is_unsettled(&self, plan: &Plan, now: Instant) -> bool {
         let age = self.busy_since.map(|since| now.saturating_duration_since(since));
-        match hold {
+        let should_leave = plan.is_preparing() && self.generation == plan.generation
+            || self.server.as_ref().is_some_and(|(server, _)| plan.dismisses(server));
+        match plan.hold {
             _ if self.is_streaming => false,
+            _ if self.is_releasable && age.is_none() && should_leave => true,
             Hold::None => false,
             Hold::Slow => {
                 self.is_preparing || age.is_some_and(|age| (self.is_slow || age >= SLOW) && age < SLOW_HOLD_AGE_MAX)
@@ -63,11 +79,22 @@ impl Activity {
 
 /// The place where one connection publishes its [`Activity`].
 #[derive(Debug, Default)]
-pub(crate) struct Slot(Mutex<Activity>);
+pub(crate) struct Slot {
+    activity: Mutex<Activity>,
+    user: Mutex<String>,
+}
 
 impl Slot {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Activity> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_user(&self, name: &[u8]) {
+        *self.user() = String::from_utf8_lossy(name).chars().take(32).collect();
+    }
+
+    fn user(&self) -> MutexGuard<'_, String> {
+        self.user.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -107,8 +134,9 @@ impl Registry {
         self.slots.is_empty()
     }
 
-    pub(crate) fn activity(&self, id: u32) -> Option<Activity> {
-        self.slots.get(&id).map(|slot| *slot.lock())
+    pub(crate) fn locate(&self, id: u32) -> Option<Location> {
+        let (server, id) = self.slots.get(&id)?.lock().server.clone()?;
+        Some(Location { server: server.address.clone(), id })
     }
 
     /// Counts a connection that was moved, or closed for a reason. `epoch` is that of the change which caused it.
@@ -141,8 +169,8 @@ impl Registry {
         }
     }
 
-    pub(crate) fn unsettled(&self, hold: Hold, now: Instant) -> u64 {
-        self.slots.values().map(|slot| u64::from(slot.lock().is_unsettled(hold, now))).sum()
+    pub(crate) fn unsettled(&self, plan: &Plan, now: Instant) -> u64 {
+        self.slots.values().map(|slot| u64::from(slot.lock().is_unsettled(plan, now))).sum()
     }
 
     pub(crate) fn report(&self, plan: &Plan, now: Instant) -> Report {
@@ -156,11 +184,20 @@ impl Registry {
             changes: self.changes.clone(),
             ..Report::default()
         };
-        for activity in self.slots.values().map(|slot| *slot.lock()) {
-            report.unsettled += u64::from(activity.is_unsettled(plan.hold, now));
+        for slot in self.slots.values() {
+            let activity = slot.lock().clone();
+            report.unsettled += u64::from(activity.is_unsettled(plan, now));
             report.pending += u64::from((1..plan.generation).contains(&activity.generation));
             if let Some(reason) = activity.unmovable {
                 *report.unmovable.entry(reason.name().to_owned()).or_default() += 1;
+            }
+            let held = activity.held.filter(|(_, since)| now.saturating_duration_since(*since) >= HELD_LONG);
+            let stream = activity.is_streaming.then_some(Reason::BinlogStream);
+            if let Some(reason) = stream.or(activity.unmovable).or(held.map(|(reason, _)| reason)) {
+                let (accounts, user) = (&mut report.would_close, slot.user().clone());
+                let user =
+                    if accounts.len() < ACCOUNTS_MAX || accounts.contains_key(&user) { user } else { String::new() };
+                *accounts.entry(user).or_default().entry(reason.name().to_owned()).or_default() += 1;
             }
         }
         report
@@ -176,7 +213,11 @@ mod tests {
         let start = Instant::now();
         let waits = |age_ms, is_slow| {
             let activity = Activity { busy_since: Some(start), is_slow, ..Activity::default() };
-            [Hold::Slow, Hold::All].map(|hold| activity.is_unsettled(hold, start + Duration::from_millis(age_ms)))
+            [Hold::Slow, Hold::All].map(|hold| {
+                let mut plan = Plan::default();
+                plan.hold = hold;
+                activity.is_unsettled(&plan, start + Duration::from_millis(age_ms))
+            })
         };
         assert_eq!(
             [waits(10, false), waits(10, true), waits(5000, false)],

@@ -2,14 +2,18 @@
 //!
 //! The scanner looks at tokens and does not parse. In doubt it assumes state, which closes a connection instead of moving it.
 
+mod tables;
 mod tokens;
 
 use std::ops::Range;
 
-use self::tokens::{Token, Tokenizer};
+use self::{
+    tables::Position,
+    tokens::{Token, Tokenizer, WORD_MAX},
+};
 use crate::control::Reason;
 
-pub(crate) use self::tokens::Syntax;
+pub(crate) use self::{tables::Table, tokens::Syntax};
 
 /// Largest number of names of each kind that the proxy keeps for a connection.
 pub(crate) const NAMES_MAX: usize = 256;
@@ -17,14 +21,14 @@ pub(crate) const NAMES_MAX: usize = 256;
 bitflags::bitflags! {
     /// Things that a text does.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-    pub(crate) struct Does: u16 {
+    pub(crate) struct Does: u32 {
         /// Changes the session in a way that the proxy follows, as `SET` and `USE` do.
         const SET = 1;
         /// Calls a stored procedure.
         const CALL = 1 << 1;
         const SET_ROLE = 1 << 2;
         /// Has `SET NAMES` with `COLLATE`. MySQL does not report that collation.
- const COLLATE = 1 << 3;
+        const COLLATE = 1 << 3;
         /// Names a `session_track_` variable.
         const TRACK = 1 << 4;
         const READ_WARNINGS = 1 << 5;
@@ -40,9 +44,12 @@ bitflags::bitflags! {
         const SEVERAL = 1 << 12;
         /// Runs a statement that the SQL command `PREPARE` has made.
         const EXECUTE = 1 << 13;
- const GET_LOCK = 1 << 14;
- /// Has an `INSERT` or `REPLACE` that has ended.
- const INSERT = 1 << 15;
+        const GET_LOCK = 1 << 14;
+        /// Has an `INSERT` or `REPLACE` that has ended.
+        const INSERT = 1 << 15;
+        const CREATE_TEMPORARY = 1 << 16;
+        const DROP_TABLE = 1 << 17;
+        const RENAME = 1 << 18;
     }
 }
 
@@ -62,6 +69,8 @@ pub(crate) struct Effects {
     pub(crate) assigned: Vec<String>,
     /// The names in `PREPARE`, with true, and in `DEALLOCATE PREPARE`, with false.
     pub(crate) prepared: Vec<(String, bool)>,
+    /// The tables of [`Does::CREATE_TEMPORARY`] and [`Does::DROP_TABLE`], and the procedure of [`Does::CALL`].
+    pub(crate) tables: Vec<Table>,
     /// The collation of `SET NAMES`.
     pub(crate) collation: Vec<u8>,
     /// The connection ID in a `KILL` statement, and its place in the text.
@@ -77,6 +86,7 @@ impl Effects {
         read: Vec::new(),
         assigned: Vec::new(),
         prepared: Vec::new(),
+        tables: Vec::new(),
         collation: Vec::new(),
         kill: None,
     };
@@ -99,7 +109,7 @@ macro_rules! words {
 
 words! {
     Set = b"set", Use = b"use", Call = b"call", Execute = b"execute", Prepare = b"prepare", Drop = b"deallocate" | b"drop",
-    Create = b"create", Temporary = b"temporary", Handler = b"handler", Lock = b"lock", Instance = b"instance",
+    Create = b"create", Temporary = b"temporary", Table = b"table" | b"tables", Rename = b"rename", Handler = b"handler", Lock = b"lock", Instance = b"instance",
     Flush = b"flush", Export = b"export", Role = b"role", Insert = b"insert" | b"replace", Names = b"names", Collate = b"collate", Into = b"into", Kill = b"kill",
     Show = b"show", Warnings = b"warnings" | b"errors", Get = b"get", Load = b"load", Session = b"session" | b"local",
     Counts = b"row_count" | b"found_rows", CalcFoundRows = b"sql_calc_found_rows", InsertId = b"last_insert_id",
@@ -150,6 +160,7 @@ struct Statement {
     is_into: bool,
     /// A user variable that is read, unless `:=` follows.
     undecided: Option<String>,
+    list: Option<Position>,
 }
 
 impl Statement {
@@ -162,10 +173,13 @@ impl Statement {
             depth: 0,
             is_into: false,
             undecided: None,
+            list: None,
         }
     }
 
-    fn take(&mut self, token: Token<'_>) {
+    fn take(&mut self, written: Token<'_>) {
+        let mut buffer = [0; WORD_MAX];
+        let token = written.lowered(&mut buffer);
         if let Some(name) = self.undecided.take() {
             self.note_variable(name, token == Token::Symbol(b':'));
         }
@@ -183,6 +197,7 @@ impl Statement {
         {
             (self.effects.collation, self.effects.does) = (name.to_vec(), self.effects.does | Does::COLLATE);
         }
+        self.list = self.list.and_then(|position| position.take(written, &mut self.effects.tables));
         match token {
             Token::Word(text, end) => self.take_word(word, text, end),
             Token::Symbol(symbol) => self.take_symbol(symbol),
@@ -191,7 +206,11 @@ impl Statement {
             Token::Quoted(_) if matches!(self.previous, [Word::Prepare, Word::Start, _]) => {
                 self.effects.pin = Some(Reason::SqlPrepare)
             }
-            Token::Quoted(_) => {}
+            // `SHOW VARIABLES LIKE` names variables in a string.
+            Token::Quoted(name) if self.first == Word::Show && name.starts_with(b"session_track") => {
+                self.effects.does |= Does::TRACK;
+            }
+            Token::Quoted(_) => self.limit(),
         }
         let in_list = matches!(token, Token::UserVariable(_) | Token::Symbol(b','));
         self.is_into = word == Word::Into || self.is_into && in_list;
@@ -239,7 +258,15 @@ impl Statement {
     fn take_word(&mut self, word: Word, text: &[u8], end: usize) {
         let effects = &mut self.effects;
         match (self.first, self.previous, word) {
-            (_, [Word::Create, ..], Word::Temporary) => effects.pin = Some(Reason::TemporaryTable),
+            (Word::Create, [Word::Temporary, Word::Create, Word::Start], Word::Table) => {
+                (effects.does, self.list) =
+                    (effects.does | Does::CREATE_TEMPORARY | Does::SET, Some(Position::BeforeName));
+            }
+            (Word::Drop, [Word::Drop, Word::Start, _] | [Word::Temporary, Word::Drop, _], Word::Table) => {
+                (effects.does, self.list) = (effects.does | Does::DROP_TABLE | Does::SET, Some(Position::BeforeName));
+            }
+            (Word::Call, [Word::Start, ..], _) => self.list = Some(Position::BeforeName),
+            (_, _, Word::Rename) => effects.does |= Does::RENAME,
             (Word::Lock, _, Word::Instance) | (Word::Flush, _, Word::Lock | Word::Export) => {
                 effects.pin = Some(Reason::TableLock);
             }
@@ -292,7 +319,7 @@ impl Statement {
         self.effects.does |= match name {
             b"warning_count" | b"error_count" => Does::READ_WARNINGS,
             b"last_insert_id" | b"identity" if !is_target => Does::READ_INSERT_ID,
-            _ if is_target && name.starts_with(b"session_track_") => Does::TRACK,
+            _ if name.starts_with(b"session_track_") => Does::TRACK,
             _ => Does::empty(),
         };
         let is_keyword =
@@ -326,7 +353,9 @@ impl Statement {
     }
 
     fn limit(&mut self) {
-        let Effects { written, read, assigned, prepared, pin, .. } = &mut self.effects;
+        let Effects { written, read, assigned, prepared, tables, pin, .. } = &mut self.effects;
+        // A table that is left out only seems to exist longer.
+        tables.truncate(NAMES_MAX);
         if written.len() + read.len() + assigned.len() + prepared.len() > NAMES_MAX {
             (*written, *read, *assigned, *prepared) = Default::default();
             *pin = Some(Reason::StateTooLarge);

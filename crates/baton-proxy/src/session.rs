@@ -3,6 +3,8 @@
 //! MySQL's session trackers report the schema, the system variables and the transaction. The [scanner](crate::scan) finds
 //! the rest in the text of the statements. Values that neither gives are read from the server before a switchover.
 
+pub(crate) mod position;
+mod procedures;
 pub(crate) mod sql;
 pub(crate) mod statements;
 
@@ -19,8 +21,9 @@ use crate::{
         Status,
         outcome::{Change, Outcome},
         response::Observer,
+        tracking::{TRACKERS, Trackers},
     },
-    scan::{Does, Effects, NAMES_MAX, Syntax},
+    scan::{Does, Effects, NAMES_MAX, Syntax, Table},
 };
 
 /// Variables whose value is used up by a later statement, or is not what MySQL reports.
@@ -30,6 +33,8 @@ const UNMOVABLE: [&[u8]; 7] =
 const DERIVED: [&[u8]; 4] = [b"statement_id", b"autocommit", b"character_set_database", b"collation_database"];
 /// Variables that determine the meaning of a statement's text.
 const PARSING: [&[u8]; 4] = [b"sql_mode", b"character_set_client", b"character_set_connection", COLLATION];
+/// Variables that `SET NAMES` changes, besides the collation.
+const CHARACTER_SETS: [&str; 3] = ["character_set_client", "character_set_connection", "character_set_results"];
 /// Largest `PREPARE` command that is kept, in bytes.
 const SQL_PREPARE_MAX: usize = 16 << 10;
 const COLLATION: &[u8] = b"collation_connection";
@@ -45,6 +50,16 @@ pub(crate) struct Context {
     /// Empty if there is none.
     schema: Vec<u8>,
     variables: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+impl Context {
+    fn resolve(&self, (schema, name): &Table) -> Table {
+        (if schema.is_empty() { &self.schema } else { schema }.clone(), name.clone())
+    }
+}
+
+fn is_tracker(name: &[u8]) -> bool {
+    TRACKERS.iter().any(|tracker| tracker.as_bytes() == name)
 }
 
 bitflags::bitflags! {
@@ -77,6 +92,7 @@ pub(crate) struct Session {
     /// The part of `context` that a prepared statement depends on. `None` after a change.
     parsing: Option<Arc<Context>>,
     double_bytes: bool,
+    pub(crate) trackers: Arc<Trackers>,
     /// System variables that may have changed without a report.
     unread: BTreeSet<String>,
     /// Each user variable with an SQL expression for its value.
@@ -89,6 +105,12 @@ pub(crate) struct Session {
     pub(crate) statements: Statements,
     /// The statements that the SQL command `PREPARE` has made, each with that command if it can be repeated.
     sql_statements: BTreeMap<String, Option<SqlPrepare>>,
+    /// The temporary tables that may exist.
+    tables: BTreeSet<Table>,
+    /// The procedure that the running text calls, if it does nothing else.
+    calling: Option<Table>,
+    /// The procedures that have changed the session since its state was read.
+    procedures: BTreeSet<Table>,
     /// Calls of `GET_LOCK` that no `RELEASE_LOCK` has followed. The names may differ, so this only tells a pause to wait.
     locks: u32,
     /// Whether `GET_LOCK` has been called since the locks were read.
@@ -150,13 +172,19 @@ impl Session {
 
     /// Checks whether the session probably has work that ends soon, although it is outside a transaction.
     pub(crate) fn may_have_work(&self) -> bool {
-        self.locks > 0 || self.awaits_found_rows
+        self.locks > 0 || self.awaits_found_rows || !self.tables.is_empty()
+    }
+
+    /// Returns the work or the lock for which the session would be closed if its server were replaced now.
+    pub(crate) fn held(&self) -> Option<Reason> {
+        self.open_work().or((self.locks > 0).then_some(Reason::UserLock))
     }
 
     /// Returns the state that keeps the session from moving, whatever is read from the server.
     pub(crate) fn unmovable_state(&self) -> Option<Reason> {
         let prepared = self.sql_statements.values().any(Option::is_none).then_some(Reason::SqlPrepare);
-        self.pin.or(prepared).or(self.statements.has_unkept().then_some(Reason::StateTooLarge))
+        let tables = (!self.tables.is_empty()).then_some(Reason::TemporaryTable);
+        self.pin.or(tables).or(prepared).or(self.statements.has_unkept().then_some(Reason::StateTooLarge))
     }
 
     /// Returns the reason why the session cannot move with what the proxy knows now.
@@ -223,7 +251,7 @@ impl Session {
 
     /// Notes that a text has been sent to the server, where any part of it may succeed.
     pub(crate) fn run(&mut self, effects: &Effects) {
-        let Effects { does, locks, pin, written, read, assigned, prepared, collation: _, kill: _ } = effects;
+        let Effects { does, locks, pin, written, read, assigned, prepared, tables: _, collation: _, kill: _ } = effects;
         // `SET` leaves the result of `FOUND_ROWS()` alone.
         self.awaits_found_rows =
             does.contains(Does::CALC_FOUND_ROWS) || self.awaits_found_rows && !does.contains(Does::OTHER);
@@ -241,13 +269,19 @@ impl Session {
         if does.contains(Does::SET_ROLE) {
             self.roles.get_or_insert_default();
         }
-        if does.contains(Does::TRACK) {
-            self.unread.extend(assigned.iter().cloned());
+        if does.contains(Does::TRACK | Does::SET) {
+            self.unread.extend(assigned.iter().cloned().chain(CHARACTER_SETS.map(str::to_owned)));
         }
+        // MySQL forgets the locks when their tracker is turned off.
+        if does.contains(Does::TRACK) && self.has_table_locks {
+            self.pin(Reason::TableLock);
+        }
+        self.note_tables(effects);
         let hidden = read.iter().filter(|_| self.unknown.contains(Parts::HIDDEN_VARIABLES));
         let new = Vec::from_iter(written.iter().chain(hidden.filter(|name| !self.user_variables.contains_key(*name))));
         if !new.is_empty()
-            || does.intersects(Does::SET_ROLE | Does::TRACK)
+            || does.contains(Does::SET_ROLE)
+            || does.contains(Does::TRACK | Does::SET)
             || does.contains(Does::COLLATE | Does::SEVERAL)
         {
             self.unknown |= Parts::VALUES;
@@ -266,6 +300,24 @@ impl Session {
         }
     }
 
+    fn note_tables(&mut self, Effects { does, tables, .. }: &Effects) {
+        let called = tables.first().filter(|_| *does & (Does::CALL | Does::SEVERAL) == Does::CALL);
+        self.calling = called.map(|procedure| self.context.resolve(procedure));
+        let creates = does.contains(Does::CREATE_TEMPORARY);
+        if creates && !does.contains(Does::SEVERAL) && tables.len() == 1 && self.tables.len() < NAMES_MAX {
+            self.tables.extend(tables.iter().map(|table| self.context.resolve(table)));
+        } else if creates || does.contains(Does::RENAME) && !self.tables.is_empty() {
+            self.pin(Reason::TemporaryTable);
+        }
+    }
+
+    /// Forgets the tables of a text that has succeeded, if it is one `DROP TABLE`.
+    pub(crate) fn forget_dropped_tables(&mut self, effects: &Effects) {
+        if effects.does & (Does::DROP_TABLE | Does::SEVERAL) == Does::DROP_TABLE {
+            effects.tables.iter().for_each(|table| _ = self.tables.remove(&self.context.resolve(table)));
+        }
+    }
+
     /// Keeps a text that has succeeded, if it is one `PREPARE` from a string.
     pub(crate) fn keep_sql_prepare(&mut self, effects: &Effects, text: &[u8]) {
         let is_alone =
@@ -278,8 +330,8 @@ impl Session {
 
     /// Takes the collation from a text that has succeeded, if it is one `SET NAMES`.
     pub(crate) fn keep_collation(&mut self, effects: &Effects) {
-        let is_known =
-            effects.does & (Does::COLLATE | Does::SEVERAL) == Does::COLLATE && effects.collation != b"default";
+        let is_known = effects.does & (Does::COLLATE | Does::SEVERAL | Does::TRACK) == Does::COLLATE
+            && effects.collation != b"default";
         let variables = &self.context.variables;
         let charset = variables.iter().find(|(name, _)| name == b"character_set_connection").map(|it| it.1.clone());
         if let Some(charset) = charset.filter(|_| is_known) {
@@ -305,6 +357,10 @@ impl Session {
             match change {
                 Change::Variable(b"statement_id", _) | Change::Other => {}
                 Change::Variable(COLLATION, value) => collation = Some(value),
+                // A stored program has changed a tracker.
+                Change::Variable(name, _) if is_tracker(name) && !does.contains(Does::TRACK) => {
+                    self.pin(Reason::UnknownState);
+                }
                 Change::Variable(name, value) => {
                     self.set_variable(name, value);
                     is_explained = true;
@@ -322,7 +378,11 @@ impl Session {
         collation.inspect(|value| self.set_variable(COLLATION, value));
         // A stored program has made a temporary table, or assigned a user variable whose name the proxy does not know.
         if is_unexplained && (!is_explained || does.intersects(Does::CALL | Does::EXECUTE)) {
-            self.pin(Reason::UnknownState);
+            let has_room = does.contains(Does::CALL) && self.procedures.len() < procedures::PROCEDURES_MAX;
+            match self.calling.clone().filter(|_| has_room) {
+                Some(procedure) => drop(self.procedures.insert(procedure)),
+                None => self.pin(Reason::UnknownState),
+            }
         }
     }
 
@@ -341,7 +401,7 @@ impl Session {
     fn set_variable(&mut self, name: &[u8], value: &[u8]) {
         match name {
             b"last_insert_id" | b"identity" => return self.unknown |= Parts::INSERT_ID | Parts::VALUES,
-            _ if DERIVED.contains(&name) => return,
+            _ if DERIVED.contains(&name) || is_tracker(name) => return,
             _ if UNMOVABLE.iter().any(|start| name.starts_with(start)) => return self.pin(Reason::UnknownState),
             b"character_set_client" => self.double_bytes = DOUBLE_BYTE.contains(&value),
             _ => {}

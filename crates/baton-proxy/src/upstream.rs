@@ -1,6 +1,13 @@
 //! A connection to a MySQL server, and the proxy's own logins and commands on it.
 
-use std::{io, time::Duration};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
 
 use rustls::pki_types::ServerName;
 use tokio::{net::TcpStream, time::timeout};
@@ -12,11 +19,12 @@ use crate::{
     plan::Access,
     protocol::{
         Capabilities, Malformed,
-        auth::{Challenge, PASSWORD_NEEDED, Password, SCRAMBLE_ACCEPTED},
+        auth::{CACHING_SHA2, Challenge, PASSWORD_NEEDED, Password, SCRAMBLE_ACCEPTED},
         command,
         handshake::{Greeting, Login, Proof},
-        outcome::{ServerError, Tracking},
+        outcome::ServerError,
         response::{Response, Shape},
+        tracking::Tracking,
     },
     session::sql::{Answer, Request},
 };
@@ -25,8 +33,11 @@ use crate::{
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Largest number of packets that a server sends in one login.
 pub(crate) const LOGIN_STEPS: usize = 16;
-/// User name with which the proxy ends the handshake of its own check, or of a client that has left.
-const PLACEHOLDER: &str = "baton_proxy_check";
+
+/// The user name with which the proxy ends the handshake of its own check, or of a client that has left. MySQL gives each
+/// unknown name a random plugin, and logs a warning at each use of a deprecated one. The name then gets the next number.
+#[derive(Debug, Default)]
+pub(crate) struct Placeholder(AtomicU32);
 
 /// The reason why the proxy has no session on a server.
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +54,7 @@ pub(crate) enum Failure {
 pub(crate) struct Upstream {
     pub(crate) channel: Channel,
     pub(crate) greeting: Greeting,
-    tls_name: String,
+    pub(crate) server: Arc<Server>,
     is_encrypted: bool,
     /// The capabilities of the client, which shape the packets.
     capabilities: Capabilities,
@@ -51,7 +62,7 @@ pub(crate) struct Upstream {
 
 impl Upstream {
     /// Connects, and reads the greeting.
-    pub(crate) async fn connect(server: &Server) -> Result<Self, Failure> {
+    pub(crate) async fn connect(server: &Arc<Server>) -> Result<Self, Failure> {
         let connect = async {
             let socket = TcpStream::connect((server.address.host(), server.address.port())).await?;
             channel::configure(&socket);
@@ -61,14 +72,19 @@ impl Upstream {
         let (channel, payload) = timeout(CONNECT_TIMEOUT, connect).await.map_err(io::Error::from)??;
         ServerError::parse(&payload).map_or(Ok(()), Err)?;
         let greeting = Greeting::parse(&payload).map_err(io::Error::from)?;
-        let tls_name = server.tls_name.clone().unwrap_or_else(|| server.address.host().to_owned());
-        Ok(Self { channel, greeting, tls_name, is_encrypted: false, capabilities: Capabilities::empty() })
+        Ok(Self {
+            channel,
+            greeting,
+            server: Arc::clone(server),
+            is_encrypted: false,
+            capabilities: Capabilities::empty(),
+        })
     }
 
     /// Opens a session for a client whose password is known. It uses TLS if the client does, or if the server would
     /// otherwise get the password under a key that nothing has verified.
     pub(crate) async fn open(
-        server: &Server,
+        server: &Arc<Server>,
         access: &Access,
         (login, password): (&Login, &Password),
     ) -> Result<Self, Failure> {
@@ -83,10 +99,10 @@ impl Upstream {
     }
 
     /// Checks that a server greets the proxy, and has an acceptable certificate if it offers TLS.
-    pub(crate) async fn check(server: &Server, access: &Access) -> Result<(), Failure> {
+    pub(crate) async fn check(server: &Arc<Server>, access: &Access, placeholder: &Placeholder) -> Result<(), Failure> {
         let upstream = Self::connect(server).await?;
         let tls = upstream.offers_tls().then_some(access);
-        Ok(timeout(CONNECT_TIMEOUT, upstream.abandon(tls)).await.map_err(io::Error::from)??)
+        Ok(timeout(CONNECT_TIMEOUT, upstream.abandon(tls, placeholder)).await.map_err(io::Error::from)??)
     }
 
     fn offers_tls(&self) -> bool {
@@ -106,7 +122,8 @@ impl Upstream {
                 return Err(io::Error::other("the server does not support TLS"));
             }
             self.channel.send(&login.encode_start(&self.greeting, true)).await?;
-            let name = ServerName::try_from(self.tls_name.clone()).map_err(io::Error::other)?;
+            let name = self.server.tls_name.as_deref().unwrap_or(self.server.address.host());
+            let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
             self.channel.encrypt(|plain| TlsConnector::from(access.tls.clone()).connect(name, plain)).await?;
         }
         self.channel.send(&login.encode(&self.greeting, self.is_encrypted, proof)).await
@@ -132,10 +149,14 @@ impl Upstream {
 
     /// Ends the handshake with a refused login. MySQL blocks a host after `max_connect_errors` interrupted handshakes, so the
     /// TCP checks of a load balancer could otherwise lock out all clients of the proxy.
-    pub(crate) async fn abandon(mut self, tls: Option<&Access>) -> io::Result<()> {
-        let plugin = self.greeting.plugin.clone();
-        self.request_login(tls, &Login::placeholder(PLACEHOLDER), Proof { plugin: &plugin, data: &[] }).await?;
-        while let [1 | 0xfe, ..] = *self.channel.receive().await? {
+    pub(crate) async fn abandon(mut self, tls: Option<&Access>, Placeholder(current): &Placeholder) -> io::Result<()> {
+        let (plugin, number) = (self.greeting.plugin.clone(), current.load(Ordering::Relaxed));
+        let user = if number == 0 { "baton_proxy_check".to_owned() } else { format!("baton_proxy_check_{number}") };
+        self.request_login(tls, &Login::placeholder(&user), Proof { plugin: &plugin, data: &[] }).await?;
+        while let payload @ [1 | 0xfe, ..] = &*self.channel.receive().await? {
+            if Challenge::of_switch(payload).is_some_and(|next| next.plugin != CACHING_SHA2) {
+                current.store(number.wrapping_add(1), Ordering::Relaxed);
+            }
             self.channel.send(&[]).await?;
         }
         Ok(())
@@ -178,6 +199,16 @@ impl Upstream {
 
     /// Ends the session, so that the server does not count it as aborted.
     pub(crate) async fn quit(mut self) {
+        self.send_quit().await;
+    }
+
+    /// Like [`Self::quit`], and waits until the server has closed the connection.
+    pub(crate) async fn quit_and_wait(mut self) {
+        self.send_quit().await;
+        drop(self.channel.fill().await);
+    }
+
+    async fn send_quit(&mut self) {
         self.channel.sequence = 0;
         self.channel.push(&[command::QUIT]);
         self.channel.close().await;

@@ -2596,6 +2596,19 @@ spec:
                             must consist of lower-case letters, digits, dashes and dots, with a letter or
                             digit at each end
                           rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                      drainTime:
+                        description: |-
+                          Time for which a pod that is being deleted keeps serving its connections, for example 35m. It ends earlier if its
+                          clients have left. Set it above the lifetime of connections in your pools. A drain of the pod's node waits as long. A
+                          change restarts the pods. At most 24h. Default: 3s.
+                        maxLength: 20
+                        pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
+                            24h
+                          rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                       holdTimeout:
                         description: |-
                           Longest time for which a command or a new connection waits for a primary, for example 10s. At most 1h. Default:
@@ -2608,8 +2621,13 @@ spec:
                             must be a duration in the units ms, s, m and h, such as 10s or 1h30m; a day is
                             24h
                           rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
+                      includeReplicaService:
+                        description: |-
+                          Whether replicaService passes through the proxy too. Its connections then move to another replica before theirs
+                          stops, and to the primary while there is no replica. A change restarts the pods. Default: false.
+                        type: boolean
                       maxConnections:
-                        description: "Largest number of client connections of each pod. Default: 5000."
+                        description: "Largest number of client connections of each pod, for each Service. Default: 5000."
                         maximum: 100000.0
                         minimum: 1.0
                         type: integer

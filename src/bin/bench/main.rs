@@ -49,6 +49,9 @@ struct Settings {
     /// Number of switchovers in the case `proxy-switchovers`.
     #[arg(long, default_value_t = 100)]
     switchovers: u32,
+    /// Number of idle connections in up to 20 further switchovers of that case.
+    #[arg(long, default_value_t = 5000)]
+    idle: usize,
     /// Number of stand-in servers in the case `shards`. Each 1,000 need about one core.
     #[arg(long, default_value_t = 1000)]
     servers: u16,

@@ -12,9 +12,11 @@ use baton::testing::{
     process::Process,
     proxy_pods::{self, ProxyPods},
     series::Series,
+    servers::{self, Account},
     statistics::Sample,
     topology::{Options, Place, Topology},
 };
+use mysql_async::{Conn, OptsBuilder, SslOpts, prelude::Queryable};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -25,7 +27,9 @@ pub(crate) const THROUGHPUT: &str = "proxy-throughput";
 /// The arguments with which an operator runs proxies.
 pub(crate) const ARGUMENTS: [&str; 2] = ["--proxy-image", "baton"];
 
+const IDLE_QUERY: &str = "SELECT balance FROM accounts WHERE id = ?";
 const CONNECTIONS: u32 = 64;
+const SWITCHOVERS_WITH_IDLE: u32 = 20;
 /// Pause between the transfers of a connection. With it the replicas keep up, although they share the cores.
 const THINKING: Duration = Duration::from_millis(200);
 
@@ -70,7 +74,13 @@ pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table:
     if settings.includes(SWITCHOVERS) {
         let cluster = (Options { semi_sync_acks: Some(1), ..options(2) }, json!({}));
         let proxied = Proxied::start(&settings.operator, kubernetes, SWITCHOVERS, cluster).await?;
-        Box::pin(switchovers(&proxied, kubernetes, settings.switchovers, table)).await?;
+        let primary = proxied.topology.servers.first().context("no servers")?;
+        Bank::start(primary, &[], 0, THINKING).await?;
+        let alone = Box::pin(switchovers(&proxied, kubernetes, settings.switchovers, 0, table)).await?;
+        let count = settings.switchovers.min(SWITCHOVERS_WITH_IDLE);
+        let with_idle = Box::pin(switchovers(&proxied, kubernetes, count, settings.idle, table)).await?;
+        let ratio = format!("{:.2} times", with_idle / alone);
+        table.add_proxy_row("Median pause with idle connections", &[ratio, String::new(), String::new()]);
         kubernetes.delete("MysqlCluster", SWITCHOVERS).await?;
     }
     if settings.includes(THROUGHPUT) {
@@ -86,18 +96,42 @@ pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table:
     Ok(())
 }
 
-/// The pause of a switchover is the longest transfer that was in progress during it.
-async fn switchovers(proxied: &Proxied, kubernetes: &Kubernetes, count: u32, table: &mut Table) -> anyhow::Result<()> {
-    let servers = &proxied.topology.servers;
-    let bank =
-        Bank::start(servers.first().context("no servers")?, &proxied.pods.addresses(), CONNECTIONS, THINKING).await?;
+/// Opens connections that each have a prepared statement. Every third one uses TLS.
+async fn idle_connections(logins: &[OptsBuilder], count: usize) -> anyhow::Result<Vec<Conn>> {
+    let tls = SslOpts::default().with_danger_accept_invalid_certs(true).with_danger_skip_domain_validation(true);
+    let mut all = Vec::new();
+    for (number, login) in logins.iter().cycle().take(count).enumerate() {
+        let mut conn =
+            Conn::new(login.clone().stmt_cache_size(1).ssl_opts((number % 3 == 0).then(|| tls.clone()))).await?;
+        conn.exec_drop(IDLE_QUERY, (1,)).await?;
+        all.push(conn);
+    }
+    Ok(all)
+}
+
+/// Returns the median pause in milliseconds. The pause of a switchover is the longest transfer that was in progress
+/// during it.
+async fn switchovers(
+    proxied: &Proxied,
+    kubernetes: &Kubernetes,
+    count: u32,
+    idle: usize,
+    table: &mut Table,
+) -> anyhow::Result<f64> {
+    let (servers, addresses) = (&proxied.topology.servers, proxied.pods.addresses());
+    let logins = Vec::from_iter(addresses.iter().map(|it| servers::options(it, Account::App).db_name(Some("app"))));
+    let mut idle_ones = idle_connections(&logins, idle).await?;
+    let mut conn = Conn::new(logins.first().context("no proxies")?.clone()).await?;
+    conn.query_drop("DELETE FROM transfers; UPDATE accounts SET balance = 0").await?;
+    let bank = Bank::on_tables(&logins, CONNECTIONS, THINKING);
     let (mut periods, mut last) = (Vec::new(), Value::Null);
     for number in 0..count {
         kubernetes
             .wait("MysqlCluster", SWITCHOVERS, "FailoverReady", DEADLINE, |it| condition(it, "FailoverReady"))
             .await?;
+        await_sessions(&mut conn, idle).await?;
         sleep(Duration::from_secs(1)).await;
-        let (name, began) = (format!("proxied-{number}"), Instant::now());
+        let (name, began) = (format!("proxied-{idle}-{number}"), Instant::now());
         let request = json!({"apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
             "metadata": {"name": name}, "spec": {"clusterName": SWITCHOVERS}});
         kubernetes.apply("MysqlSwitchover", request).await?;
@@ -110,6 +144,9 @@ async fn switchovers(proxied: &Proxied, kubernetes: &Kubernetes, count: u32, tab
         periods.push(began..Instant::now());
     }
     let transfers = bank.stop().await;
+    for conn in &mut idle_ones {
+        conn.exec_drop(IDLE_QUERY, (1,)).await.context("an idle connection was closed")?;
+    }
     let record =
         kubernetes.get("MysqlFailover", last["record"].as_str().unwrap_or_default()).await?.context("no record")?;
     std::fs::write("target/bench/proxy-switchover.json", serde_json::to_vec_pretty(&record.data)?)?;
@@ -127,8 +164,21 @@ async fn switchovers(proxied: &Proxied, kubernetes: &Kubernetes, count: u32, tab
         transfers.len()
     );
     table.add_proxy_row(
-        &format!("{count} switchovers, {CONNECTIONS} connections"),
+        &format!("{count} switchovers, {CONNECTIONS} busy and {idle} idle connections"),
         &[result, String::new(), String::new()],
     );
-    Ok(())
+    Ok(median)
+}
+
+/// Waits until the idle connections are on the primary, so that each switchover has to move all of them.
+async fn await_sessions(conn: &mut Conn, count: usize) -> anyhow::Result<()> {
+    let end = Instant::now() + DEADLINE;
+    loop {
+        let sessions: Option<(String, usize)> = conn.query_first("SHOW GLOBAL STATUS LIKE 'Threads_connected'").await?;
+        if sessions.is_some_and(|(_, sessions)| sessions >= count + CONNECTIONS as usize) {
+            return Ok(());
+        }
+        ensure!(Instant::now() < end, "the idle connections have not reached the primary");
+        sleep(THINKING).await;
+    }
 }

@@ -183,7 +183,7 @@ impl Journal for ClusterPorts {
         self.written(recovery);
         hooks.await_pre_failover(recovery).await.map_err(JournalError::Vetoed)?;
         if let Some(proxies) = &self.proxies {
-            Box::pin(proxies.begin(recovery)).await;
+            Box::pin(proxies.begin(recovery)).await.map_err(JournalError::Vetoed)?;
         }
         Ok(())
     }
@@ -223,9 +223,13 @@ impl Journal for ClusterPorts {
         passing("Refuse", Box::pin(self.records.refuse(name, reason))).await
     }
 
-    async fn checked(&self, request: &Request, checked: Checked) -> Result<Checked, JournalError> {
-        if checked.servers().is_some() {
+    async fn checked(&self, request: &Request, mut checked: Checked) -> Result<Checked, JournalError> {
+        if let Some(servers) = checked.servers() {
             self.shutdown.check_running()?;
+            if let Some(proxies) = &self.proxies {
+                let room = proxies.check_room(&self.servers, servers).await;
+                checked.checks.extend(room.into_iter().chain(proxies.check()));
+            }
         }
         let checked = match &self.hooks {
             Some(hooks) => Box::pin(hooks.check(request, checked)).await,

@@ -173,7 +173,8 @@ impl Engine {
         let hooks = hook_runner(context.clone(), &resources.objects);
         let (proxies, proxying) = proxy::start(context.clone(), routing_receiver.clone());
         let (newest, server_epoch) = watch::channel(Epoch(0));
-        let (routes, evictions) = (Routes::start(context.clone(), newest.clone()), evictions::run(context));
+        let (routes, evictions) =
+            (Routes::start(context.clone(), newest.clone(), proxies.read_front()), evictions::run(context));
         let (ports, pods) =
             ports(shared, key, spec, Arc::clone(&servers), (routing_receiver, proxies), (hooks.clone(), view.clone()));
         let pool = ports.jobs.as_ref().and_then(|jobs| jobs.pool.clone());

@@ -167,6 +167,11 @@ impl ExternalRoutes {
         }
     }
 
+    /// Checks whether the replica Service passes through Baton's proxy.
+    pub(crate) fn proxies_readers(&self) -> bool {
+        self.proxy.as_ref().is_some_and(|it| it.settings.include_replica_service == Some(true))
+    }
+
     pub(crate) fn dns_names(&self) -> impl Iterator<Item = &DnsRoute> {
         self.dns.iter().chain(&self.other_dns)
     }

@@ -9,15 +9,23 @@ use tokio::{
 };
 
 use super::{
-    accounts,
+    accounts, forecast, room, sender,
     target::{Holding, Target},
 };
 use crate::{
-    controllers::{routing::RouteContext, tasks::send_if_changed},
-    core::{
-        failover::recovery::{FailedRole, Phase, Recovery},
-        model::id::{Epoch, ServerAddr},
+    controllers::{
+        routing::{RouteContext, services::Front},
+        tasks::send_if_changed,
     },
+    core::{
+        failover::{
+            recovery::{FailedRole, Phase, Recovery},
+            switchover::Check,
+        },
+        model::id::{Epoch, ServerAddr},
+        report::status::Reachability,
+    },
+    mysql::execute::MysqlServers,
 };
 
 /// Default and maximum of `transactionWait`.
@@ -25,6 +33,11 @@ const TRANSACTION_WAIT: Duration = Duration::from_secs(5);
 const TRANSACTION_WAIT_MAX: Duration = Duration::from_secs(30);
 /// Time for which slow connections stay held after that wait, while the target of the switchover catches up.
 const CATCH_UP: Duration = Duration::from_secs(12);
+/// Time that idle connections get to leave the old primary, and the interval at which their number is checked.
+const RELEASE_MAX: Duration = Duration::from_secs(30);
+const RELEASE_ROUND: Duration = Duration::from_secs(1);
+/// Number of idle connections that the old primary can end without a noticeable delay.
+const IDLE_MAX: u64 = 100;
 /// Longest wait for the last transactions while all other connections are held.
 const PAUSE_WAIT: Duration = Duration::from_millis(450);
 /// Time after which a pause ends by itself, unless the old primary has stopped accepting writes.
@@ -53,6 +66,8 @@ pub(super) struct State {
     pub(super) accounts: watch::Sender<Vec<Account>>,
     /// The proxies by their address for clients.
     pub(super) contacts: watch::Sender<BTreeMap<ServerAddr, Contact>>,
+    /// The endpoints for the replica Service, if that passes through the proxies.
+    pub(super) read_front: watch::Sender<Front>,
     /// The names of the records of the last recoveries.
     pub(super) records: watch::Sender<BTreeMap<Epoch, String>>,
 }
@@ -64,7 +79,12 @@ pub(crate) struct Proxies(pub(super) Arc<State>);
 impl Proxies {
     pub(crate) fn new(context: RouteContext) -> Self {
         let (target, accounts, contacts, records) = Default::default();
-        Self(Arc::new(State { context, target, accounts, contacts, records }))
+        let read_front = watch::Sender::new(Front::Unchanged);
+        Self(Arc::new(State { context, target, accounts, contacts, read_front, records }))
+    }
+
+    pub(crate) fn read_front(&self) -> watch::Receiver<Front> {
+        self.0.read_front.subscribe()
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut Target)) {
@@ -86,33 +106,106 @@ impl Proxies {
         }
     }
 
-    /// Starts a recovery. A failover holds the connections at once. A switchover first waits for slow transactions, while
-    /// the others go on and log in to its target.
-    pub(crate) async fn begin(&self, recovery: &Recovery) {
+    /// Starts a recovery. A failover holds the connections at once. A switchover first waits for idle connections and slow
+    /// transactions, while the others go on and log in to its target. Returns the reason if it must be refused.
+    pub(crate) async fn begin(&self, recovery: &Recovery) -> Result<(), String> {
         let desired = Arc::clone(&self.0.context.desired.borrow());
         let Some(proxy) = desired.routes.proxy.as_ref().filter(|_| recovery.part == FailedRole::Primary) else {
-            return;
+            return Ok(());
         };
         self.adopt(recovery);
         // A deleted record is created again in a later phase. A read-only primary serves reads while it is made writable.
         if recovery.phase != Phase::Pending || recovery.cause.reopens() {
-            return;
+            return Ok(());
         }
         if !recovery.cause.is_switchover() {
-            return self.change(|target| {
+            self.change(|target| {
                 (target.holding, target.next) = (None, None);
                 target.route(None);
             });
+            return Ok(());
         }
         drop(timeout(ACCOUNTS_WAIT, self.read_accounts()).await);
+        self.release_idle(recovery).await.inspect_err(|_| self.resume(&recovery.old_primary))?;
         let wait = proxy.settings.transaction_wait.map_or(TRANSACTION_WAIT, |wait| Duration::from_millis(wait.as_ms()));
         let awaited_until = Instant::now() + wait.min(TRANSACTION_WAIT_MAX);
         let holding = Holding { hold: Hold::Slow, awaited_until, until: awaited_until + CATCH_UP };
+        self.announce(recovery, holding);
+        self.await_hold(holding, RESPONSE).await;
+        Ok(())
+    }
+
+    fn announce(&self, recovery: &Recovery, holding: Holding) {
         self.change(|target| {
             target.resume(&recovery.old_primary);
             (target.next, target.holding) = (recovery.candidate.clone(), Some(holding));
         });
-        self.await_hold(holding).await;
+    }
+
+    /// Waits until the idle connections have left the old primary. No client is held meanwhile.
+    async fn release_idle(&self, recovery: &Recovery) -> Result<(), String> {
+        // A primary whose pod is being deleted stops in any case.
+        let is_leaving = self.0.context.desired.borrow().leaving.contains_key(&recovery.old_primary);
+        let end = Instant::now() + if is_leaving { RELEASE_MAX / 6 } else { RELEASE_MAX };
+        let mut before = u64::MAX;
+        loop {
+            let awaited_until = Instant::now() + RELEASE_ROUND;
+            let holding = Holding { hold: Hold::None, awaited_until, until: awaited_until + CATCH_UP };
+            self.announce(recovery, holding);
+            self.await_hold(holding, sender::TIMEOUT + RESPONSE).await;
+            let left: u64 = self.0.contacts.borrow().values().flat_map(|it| &it.result).map(|it| it.unsettled).sum();
+            if left <= IDLE_MAX || is_leaving && Instant::now() >= end {
+                return Ok(());
+            }
+            // A failover may be needed, and cannot start before this switchover has ended.
+            if std::mem::replace(&mut before, left) <= left && self.is_unreachable(&recovery.old_primary) {
+                return Err(format!("the primary {} has stopped responding", recovery.old_primary));
+            }
+            if Instant::now() >= end {
+                let seconds = RELEASE_MAX.as_secs();
+                return Err(format!(
+                    "{left} idle connections of the proxy have not left the primary within {seconds} s, and would \
+                     prolong the pause of writes; try again when the primary and the proxies are less busy"
+                ));
+            }
+        }
+    }
+
+    fn is_unreachable(&self, server: &ServerAddr) -> bool {
+        let view = self.0.context.view.borrow();
+        view.iter().flat_map(|view| &view.servers).any(|it| it.addr == *server && it.state == Reachability::Unreachable)
+    }
+
+    /// Describes the connections that a switchover would close now, if there are any.
+    pub(super) fn forecast(&self) -> Option<String> {
+        forecast::describe(self.0.contacts.borrow().values().flat_map(|contact| &contact.result))
+    }
+
+    /// Returns the pre-check of a switchover that names those connections. It always passes.
+    pub(crate) fn check(&self) -> Option<Check> {
+        self.0.context.desired.borrow().routes.proxy.as_ref()?;
+        let answers = Vec::from_iter(self.0.contacts.borrow().values().map(|contact| contact.result.is_ok()));
+        let is_known = !answers.is_empty() && answers.iter().all(|has_answered| *has_answered);
+        let detail = match (self.forecast(), is_known) {
+            (Some(forecast), _) => forecast,
+            (None, true) => "the proxy has no connection that cannot move".to_owned(),
+            (None, false) => "not every pod of the proxy responds, so connections may be closed".to_owned(),
+        };
+        Some(Check { name: "ConnectionsMove", passed: true, detail })
+    }
+
+    /// Returns the pre-check that the target of a switchover has room for the proxy's connections, if it has any.
+    pub(crate) async fn check_room(
+        &self,
+        servers: &MysqlServers,
+        (from, to): (&ServerAddr, &ServerAddr),
+    ) -> Option<Check> {
+        let load = room::Load::of(self.0.contacts.borrow().values().flat_map(|contact| &contact.result))?;
+        let is_leaving = self.0.context.desired.borrow().leaving.contains_key(from);
+        let readers = self.0.target.borrow().readers(false).map_or(0, |all| all.len());
+        let check = load.check(to, Box::pin(servers.connection_use(to)).await?, readers);
+        // A primary whose pod is being deleted stops in any case.
+        Some(Check { passed: check.passed || is_leaving, ..check })
     }
 
     /// Holds all connections between their transactions.
@@ -120,16 +213,14 @@ impl Proxies {
         let start = Instant::now();
         let holding = Holding { hold: Hold::All, awaited_until: start + PAUSE_WAIT, until: start + PAUSE_MAX };
         self.change(|target| target.holding = Some(holding));
-        self.await_hold(holding).await;
+        self.await_hold(holding, RESPONSE).await;
     }
 
-    /// Waits until every proxy that responds has answered the target with this hold.
-    async fn await_hold(&self, holding: Holding) {
+    /// Waits until every proxy that responds has answered the target with this hold, which may take `grace` longer.
+    async fn await_hold(&self, holding: Holding, grace: Duration) {
         let has_answered = |contact: &Contact| contact.result.is_err() || contact.target.holding == Some(holding);
         let mut contacts = self.0.contacts.subscribe();
-        drop(
-            timeout_at(holding.awaited_until + RESPONSE, contacts.wait_for(|all| all.values().all(has_answered))).await,
-        );
+        drop(timeout_at(holding.awaited_until + grace, contacts.wait_for(|all| all.values().all(has_answered))).await);
     }
 
     /// Sends all connections to a server that has just been seen writable.

@@ -9,8 +9,12 @@ use tokio::time::Instant;
 
 use super::{handle::Contact, pods::ProxyPod};
 use crate::{
-    controllers::model::Problem,
+    controllers::{
+        model::Problem,
+        routing::services::{EndpointPod, Front, ProxyFront},
+    },
     core::{instances::protocol::CONTROL_PORT, model::id::ServerAddr},
+    v1alpha1::mysql_cluster::proxy::READ_PORT,
 };
 
 /// Time for which a proxy may fail to reach a primary that the operator reaches. It covers the start of a failover.
@@ -51,6 +55,23 @@ impl Observed<'_> {
         self.pods.values().filter_map(|pod| self.evaluate(pod).ok()).cloned().collect()
     }
 
+    /// Returns the endpoints of the primary Service, or those of the replica Service.
+    pub(super) fn front(&self, is_for_readers: bool) -> Front {
+        let endpoint = |pod: &ProxyPod| match self.evaluate(pod).ok()? {
+            address if is_for_readers => {
+                self.contacts.get(address)?.result.as_ref().ok()?.readers?;
+                ServerAddr::new(address.host(), READ_PORT).ok()
+            }
+            address => Some(address.clone()),
+        };
+        let named = |(name, pod): (&String, &ProxyPod)| {
+            Some((endpoint(pod)?, EndpointPod { name: name.clone(), node: pod.node.clone() }))
+        };
+        let pods = BTreeMap::from_iter(self.pods.iter().filter_map(named));
+        let are_ready = self.pods.values().all(|pod| endpoint(pod).is_some() == (pod.is_ready && !pod.is_leaving));
+        if pods.is_empty() { Front::Primary } else { Front::Proxies(ProxyFront { pods, are_ready }) }
+    }
+
     /// Checks whether a running pod has not been asked yet.
     pub(super) fn is_incomplete(&self) -> bool {
         self.pods.values().filter_map(|pod| pod.address.as_ref()).any(|address| !self.contacts.contains_key(address))
@@ -80,9 +101,11 @@ mod tests {
     /// Returns the reason of the condition for one proxy that has been troubled for a minute.
     fn reason(result: Result<Report, String>, writable_s: Option<u64>) -> Option<String> {
         let start = Instant::now();
-        let pods =
-            [("a".to_owned(), ProxyPod { address: Some(addr("a")), node: None, is_leaving: false, problem: None })]
-                .into();
+        let pods = [(
+            "a".to_owned(),
+            ProxyPod { address: Some(addr("a")), node: None, is_leaving: false, is_ready: true, problem: None },
+        )]
+        .into();
         let contacts =
             [(addr("a"), Contact { target: Default::default(), result, troubled_since: Some(start) })].into();
         let now = start + Duration::from_secs(60);

@@ -1,9 +1,6 @@
 //! Maintains the Secret, the Deployment and the PodDisruptionBudget of a cluster's proxy.
 
-use std::{
-    collections::BTreeMap,
-    fmt::{Debug, Display},
-};
+use std::fmt::{Debug, Display};
 
 use k8s_openapi::{
     ByteString, NamespaceResourceScope,
@@ -21,12 +18,13 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::DRAIN_MAX;
+use super::{CLOSING, DRAIN_MAX_S, NOTICE, STORED_ASSIGNMENT};
 use crate::{
     controllers::{
         control::{Managers, issuer::new_identity},
         instances::{InstanceSettings, containers},
         model::{Problem, digest},
+        routing::services::selector::proxy_labels as labels,
         shared::Shared,
     },
     core::{
@@ -37,14 +35,13 @@ use crate::{
         apply::{apply, owned_by},
         deadline::call,
         jobs::pod::{mount, secret_volume},
-        restored::is_orphan,
+        restored::{LABEL_EXCLUDE, is_orphan},
     },
     v1alpha1::{
-        LABEL_CLUSTER,
         mysql_cluster::{
             MYSQL_PORT,
             instances::Resources,
-            proxy::{ProxySettings, proxy_name},
+            proxy::{ProxySettings, READ_PORT, proxy_name},
         },
         quantity::Quantity,
     },
@@ -58,11 +55,6 @@ const ANNOTATION_POD_HASH: &str = "mysql.baton.dev/pod-hash";
 const ANNOTATION_RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
 /// Default of `replicas`.
 pub(super) const REPLICAS: u32 = 2;
-
-/// Returns the labels that select the pods.
-pub(super) fn labels(cluster: &str) -> BTreeMap<String, String> {
-    [(LABEL_CLUSTER, cluster), ("mysql.baton.dev/component", "proxy")].map(|(name, it)| (name.into(), it.into())).into()
-}
 
 fn problem(category: &str, message: impl Display) -> Problem {
     Problem { category: category.to_owned(), message: message.to_string() }
@@ -148,6 +140,22 @@ impl Objects<'_> {
         Ok((identity, digest(&json!(value("ca.crt")))))
     }
 
+    /// Stores an assignment in the Secret, which the pods mount.
+    pub(super) async fn store(&self, assignment: &[u8]) -> Result<(), Problem> {
+        let name = self.secret_name();
+        let mut secret: Secret =
+            self.own(&name).await?.ok_or_else(|| not_applied(format!("Secret {name} is missing")))?;
+        let stored =
+            secret.data.get_or_insert_default().insert(STORED_ASSIGNMENT.to_owned(), ByteString(assignment.into()));
+        if stored.is_none_or(|stored| stored.0 != assignment) {
+            // In a restored copy of the namespace, the assignment would lead clients to the original servers.
+            secret.labels_mut().insert(LABEL_EXCLUDE.to_owned(), "true".to_owned());
+            let (api, params) = (self.api(), PostParams::default());
+            call("update the proxy's Secret", api.replace(&name, &params, &secret)).await.map_err(not_applied)?;
+        }
+        Ok(())
+    }
+
     /// Creates or updates the Deployment and the PodDisruptionBudget. Returns the image of the pods.
     pub(super) async fn ensure(&self, spec: &ProxySettings, pods: &InstanceSettings) -> Result<String, Problem> {
         let found = self.own::<Deployment>(&self.name()).await?;
@@ -207,11 +215,16 @@ impl Objects<'_> {
     /// Builds the template of the pods, without its image.
     fn template(&self, spec: &ProxySettings, pods: &InstanceSettings) -> Value {
         let (control, labels) = (self.secret_name(), labels(&self.key.name));
+        let drain_s = spec.drain_time.map(|time| time.as_ms().div_ceil(1000).clamp(NOTICE.as_secs(), DRAIN_MAX_S));
+        let drain = drain_s.map(|seconds| format!("--drain-seconds={seconds}"));
+        let read_port = (spec.include_replica_service == Some(true)).then_some(("mysql-read", READ_PORT));
+        let read = read_port.map(|(_, port)| format!("--read-address=[::]:{port}"));
+        let ports = [("mysql", MYSQL_PORT), ("control", CONTROL_PORT)].into_iter().chain(read_port);
         let container = json!({
             "name": "proxy",
-            "args": ["proxy"],
+            "args": Vec::from_iter(["proxy".to_owned()].into_iter().chain(drain).chain(read)),
             "imagePullPolicy": pods.pull_policy,
-            "ports": [{ "name": "mysql", "containerPort": MYSQL_PORT }, { "name": "control", "containerPort": CONTROL_PORT }],
+            "ports": Vec::from_iter(ports.map(|(name, port)| json!({ "name": name, "containerPort": port }))),
             "readinessProbe": { "httpGet": { "path": "/readyz", "port": READINESS_PORT }, "periodSeconds": 2, "timeoutSeconds": 2 },
             "resources": containers::resources(&resources(spec)),
             "securityContext": containers::context(),
@@ -236,7 +249,7 @@ impl Objects<'_> {
             "imagePullSecrets": Vec::from_iter(pods.pull_secrets.iter().map(|name| json!({ "name": name }))),
             "nodeSelector": spec.node_selector,
             "securityContext": containers::pod_context(pods),
-            "terminationGracePeriodSeconds": DRAIN_MAX.as_secs() + 5,
+            "terminationGracePeriodSeconds": drain_s.unwrap_or(NOTICE.as_secs()) + CLOSING.as_secs() + 5,
             "tolerations": spec.tolerations,
             "volumes": [secret_volume("tls", certificate), secret_volume("manager-tls", &control)],
         });

@@ -13,9 +13,12 @@ use kube::{
 };
 use tokio::sync::watch;
 
-use super::objects;
 use crate::{
-    controllers::{instances::observe::pod_problem, routing::RouteContext, tasks::send_if_changed},
+    controllers::{
+        instances::observe::pod_problem,
+        routing::{RouteContext, services::selector::proxy_labels},
+        tasks::send_if_changed,
+    },
     core::model::id::ServerAddr,
     v1alpha1::mysql_cluster::MYSQL_PORT,
 };
@@ -30,6 +33,8 @@ pub(super) struct ProxyPod {
     pub(super) address: Option<ServerAddr>,
     pub(super) node: Option<String>,
     pub(super) is_leaving: bool,
+    /// Whether Kubernetes counts it as ready.
+    pub(super) is_ready: bool,
     /// The reason why the scheduler or the kubelet cannot run the pod.
     pub(super) problem: Option<String>,
 }
@@ -39,10 +44,12 @@ pub(super) type Pods = Option<BTreeMap<String, ProxyPod>>;
 
 fn describe(pod: &Pod) -> ProxyPod {
     let running = pod.status.as_ref().filter(|status| status.phase.as_deref() == Some("Running"));
+    let mut conditions = running.into_iter().flat_map(|status| status.conditions.iter().flatten());
     ProxyPod {
         address: running.and_then(|status| ServerAddr::new(status.pod_ip.as_ref()?, MYSQL_PORT).ok()),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         is_leaving: pod.metadata.deletion_timestamp.is_some(),
+        is_ready: conditions.any(|it| it.type_ == "Ready" && it.status == "True"),
         problem: pod_problem(pod).map(|problem| problem.message),
     }
 }
@@ -50,7 +57,7 @@ fn describe(pod: &Pod) -> ProxyPod {
 /// Publishes the pods until the task is aborted.
 pub(super) async fn follow(context: RouteContext, published: watch::Sender<Pods>) {
     let api: Api<Pod> = Api::namespaced(context.shared.client.clone(), &context.key.namespace);
-    let labels = objects::labels(&context.key.name).into_iter().map(|(name, value)| format!("{name}={value}"));
+    let labels = proxy_labels(&context.key.name).into_iter().map(|(name, value)| format!("{name}={value}"));
     let config = Config::default().labels(&Vec::from_iter(labels).join(",")).page_size(10);
     let (mut events, mut pods, mut is_listed) =
         (watcher(api, config).default_backoff().boxed(), BTreeMap::new(), false);

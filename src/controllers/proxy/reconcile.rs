@@ -21,6 +21,7 @@ use super::{
     objects::{Objects, REPLICAS},
     pods::{self, Pods},
     records::Recorded,
+    replicas::Outages,
     sender,
     target::{Target, View},
 };
@@ -30,7 +31,7 @@ use crate::{
         model::{Problem, desired::Desired},
         routing::{
             RouteContext,
-            services::{EndpointPod, Front, Routing},
+            services::{Front, Routing},
         },
         tasks::{Task, next_round, send_if_changed, spawn},
     },
@@ -124,7 +125,9 @@ impl Drop for Reset<'_> {
         state.accounts.send_replace(Vec::new());
         state.context.shared.metrics.proxies.forget(&state.context.key);
         let may_run = state.context.shared.proxies.is_some() && state.context.desired.borrow().routes.proxy.is_some();
-        self.1.borrow().as_ref().inspect(|it| it.set_front(if may_run { Front::Unchanged } else { Front::Primary }));
+        let front = if may_run { Front::Unchanged } else { Front::Primary };
+        self.1.borrow().as_ref().inspect(|it| it.set_front(front.clone()));
+        send_if_changed(&state.read_front, front);
     }
 }
 
@@ -141,7 +144,7 @@ struct Director<'a> {
     started: Instant,
     writable_since: Option<Instant>,
     /// The task that writes the proxies to the Service, and the result of the last one.
-    publishing: Option<(BTreeSet<ServerAddr>, Task)>,
+    publishing: Option<(Front, Task)>,
     published: watch::Sender<Result<(), Problem>>,
 }
 
@@ -161,10 +164,16 @@ impl<'a> Director<'a> {
     async fn run(&mut self, health: &watch::Sender<Option<Result<(), Problem>>>) {
         let context = &self.proxies.0.context;
         let (mut view, mut contacts) = (context.view.clone(), self.proxies.0.contacts.subscribe());
+        let mut outages = Outages::default();
         while context.shared.leads() && context.desired.borrow().routes.proxy.is_some() {
             if let Some(view) = view.borrow_and_update().as_ref() {
                 let (writer, is_recovering) = (view.writer.as_ref(), view.recovering.is_some());
-                self.proxies.change(|target| target.follow(&View { epoch: view.epoch, writer, is_recovering }));
+                let is_leaving = |addr: &ServerAddr| context.desired.borrow().leaving.contains_key(addr);
+                let replicas = outages.follow(view, is_leaving, Instant::now());
+                self.proxies.change(|target| {
+                    target.follow(&View { epoch: view.epoch, writer, is_recovering });
+                    target.replicas = replicas;
+                });
                 let is_writable = writer.is_some_and(|writer| writer.sure);
                 self.writable_since = is_writable.then(|| self.writable_since.unwrap_or_else(Instant::now));
             }
@@ -209,13 +218,12 @@ impl<'a> Director<'a> {
             return None;
         }
         let (usable, routing) = (observed.usable(), self.routing.borrow().clone()?);
-        routing.set_proxy_pods(pods.iter().filter_map(|(name, pod)| {
-            Some((pod.address.as_ref()?, EndpointPod { name: name.clone(), node: pod.node.clone() }))
-        }));
-        routing.set_front(if usable.is_empty() { Front::Primary } else { Front::Proxies(usable.clone()) });
-        if self.publishing.as_ref().is_none_or(|(published, _)| *published != usable) {
-            let task = publish(state.context.clone(), routing, self.published.clone());
-            self.publishing = Some((usable.clone(), spawn(task)));
+        let front = observed.front(false);
+        routing.set_front(front.clone());
+        send_if_changed(&state.read_front, observed.front(true));
+        if self.publishing.as_ref().is_none_or(|(published, _)| *published != front) {
+            let task = publish(state.context.clone(), self.routing.clone(), self.published.clone());
+            self.publishing = Some((front, spawn(task)));
         }
         let wanted = state.context.desired.borrow().routes.proxy.as_ref()?.settings.replicas.unwrap_or(REPLICAS);
         let reports = contacts.iter().filter_map(|(address, it)| Some((address, it.result.as_ref().ok()?)));
@@ -245,14 +253,11 @@ fn add(figures: &mut ProxyFigures, report: &Report, before: &Report) {
     }
 }
 
-/// Writes the proxies to the Service, or removes them from it, until that has succeeded.
-async fn publish(context: RouteContext, routing: Arc<Routing>, result: watch::Sender<Result<(), Problem>>) {
+/// Keeps the proxies in the Service, or out of it. A round makes no request while the Service is known to be correct.
+async fn publish(context: RouteContext, routing: Routed, result: watch::Sender<Result<(), Problem>>) {
     loop {
-        let written = publish_once(&context, &routing).await;
-        send_if_changed(&result, written.clone());
-        if written.is_ok() {
-            return;
-        }
+        let Some(routing) = routing.borrow().clone() else { return };
+        send_if_changed(&result, publish_once(&context, &routing).await);
         sleep(RETRY).await;
     }
 }
@@ -280,14 +285,14 @@ async fn maintain(
 ) -> Infallible {
     let context = &proxies.0.context;
     let (mut recorded, mut written, mut due) = (Recorded::default(), None, Instant::now());
-    let (mut applied, mut applied_generation) = (Ok(String::new()), None);
+    let (mut applied, mut applied_generation, mut stored) = (Ok(String::new()), None, None);
     loop {
         let desired = Arc::clone(&context.desired.borrow());
         // A new pod can come from `kubectl rollout restart`, which asks for the newest image.
         if Instant::now() >= due || desired.generation != applied_generation || pods.has_changed().unwrap_or(false) {
             pods.mark_unchanged();
             // Another writer may have changed the condition.
-            written = None;
+            (written, stored) = (None, None);
             (applied, applied_generation) = (Box::pin(apply(proxies, &desired, identity)).await, desired.generation);
             due = Instant::now() + if applied.is_ok() { RECHECK } else { RETRY };
         }
@@ -303,6 +308,14 @@ async fn maintain(
                 written = wanted;
             }
             recorded.update(proxies).await;
+            let lasting = sender::lasting_assignment(proxies);
+            if let Some(assignment) = lasting.as_ref().filter(|_| lasting != stored) {
+                let objects = Objects { shared: &context.shared, key: &context.key, uid: &desired.uid };
+                if let Err(Problem { message, .. }) = Box::pin(objects.store(assignment)).await {
+                    tracing::warn!(cluster = %context.key, error = message, "failed to store the primary for new pods of the proxy; retrying");
+                }
+                stored = lasting;
+            }
         }
         sleep(ROUND).await;
     }
@@ -321,8 +334,10 @@ async fn apply(proxies: &Proxies, desired: &Desired, identity: &watch::Sender<Id
         "; they run the earlier image {image}, until you run kubectl rollout restart deployment/{}",
         proxy_name(&key.name)
     );
+    // The numbers change often, so they are read only as often as the objects.
+    let forecast = proxies.forecast().map(|forecast| format!("; {forecast}")).unwrap_or_default();
     Ok(format!(
-        "the primary Service points to the proxies{}",
+        "the primary Service points to the proxies{}{forecast}",
         if image == settings.pods.image { "" } else { &outdated }
     ))
 }

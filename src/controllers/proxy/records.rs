@@ -16,14 +16,14 @@ use crate::{
     v1alpha1::{MysqlFailover, MysqlFailoverStatus, mysql_cluster::proxy::ConnectionsStatus},
 };
 
-/// Time after a recovery from which the counts are written although connections have not left the old primary yet.
+/// Interval at which the counts are written although connections have not left the old primary yet.
 const PENDING_MAX: Duration = Duration::from_secs(10);
 
 /// The progress of writing the counts, by epoch.
 #[derive(Debug, Default)]
 pub(super) struct Recorded {
     written: BTreeMap<Epoch, Counts>,
-    /// The time of the first update after each recovery.
+    /// The time of the last write, or else of the first update after the recovery.
     ended: BTreeMap<Epoch, Instant>,
 }
 
@@ -55,7 +55,7 @@ impl Recorded {
                     Err(error) if !error.is_not_found() => {
                         tracing::warn!(cluster = %context.key, record = name, %error, "failed to record the connections of the proxy; retrying");
                     }
-                    _ => drop(self.written.insert(epoch, counts)),
+                    _ => drop((self.written.insert(epoch, counts), self.ended.insert(epoch, Instant::now()))),
                 }
             }
         }

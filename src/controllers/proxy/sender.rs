@@ -21,7 +21,7 @@ const HEARTBEAT: Duration = Duration::from_secs(1);
 /// Pause after a failure, and while the proxy has something to report soon.
 const RETRY: Duration = Duration::from_millis(200);
 /// Timeout of a request, in addition to the time that it asks the proxy to wait.
-const TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Orders all assignments of this process.
 static SEQUENCE: AtomicU64 = AtomicU64::new(0);
@@ -65,6 +65,15 @@ async fn send(proxies: &Proxies, client: &ControlClient, target: &Target) -> Res
     }
 }
 
+/// Returns the assignment for a pod that starts while no operator runs, or `None` while there is no primary. It has no
+/// passwords, and its epoch is below that of any other.
+pub(super) fn lasting_assignment(proxies: &Proxies) -> Option<Vec<u8>> {
+    let target = proxies.0.target.borrow().clone();
+    let Assignment { primary, readers, settings, .. } = assignment(proxies, &target);
+    let settings = Settings { accounts: Vec::new(), peers: Vec::new(), ..settings };
+    serde_json::to_vec(&Assignment { primary: Some(primary?), readers, settings, ..Assignment::default() }).ok()
+}
+
 fn assignment(proxies: &Proxies, target: &Target) -> Assignment {
     let (context, now) = (&proxies.0.context, Instant::now());
     let desired = context.desired.borrow();
@@ -81,6 +90,8 @@ fn assignment(proxies: &Proxies, target: &Target) -> Assignment {
         primary: target.primary.as_ref().map(server),
         keeps_primary: !target.is_known,
         next: target.next.as_ref().filter(|_| holding.is_some()).map(server),
+        readers: target.readers(desired.policy.reading.min > 0).map(|all| all.into_iter().map(server).collect()),
+        failed: target.replicas.iter().flat_map(|replicas| &replicas.failed).cloned().collect(),
         hold: holding.map_or(Hold::None, |holding| holding.hold),
         hold_ms: holding.map_or(0, |holding| left_ms(holding.until)),
         wait_ms: holding.map_or(0, |holding| left_ms(holding.awaited_until)),

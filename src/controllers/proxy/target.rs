@@ -3,6 +3,7 @@
 use baton_proxy::control::Hold;
 use tokio::time::Instant;
 
+use super::replicas::Replicas;
 use crate::core::{
     model::id::{Epoch, ServerAddr},
     report::status::Writer,
@@ -29,9 +30,23 @@ pub(super) struct Target {
     last_primary: Option<ServerAddr>,
     pub(super) next: Option<ServerAddr>,
     pub(super) holding: Option<Holding>,
+    /// `None` while they are unknown.
+    pub(super) replicas: Option<Replicas>,
 }
 
 impl Target {
+    /// Returns the servers for readers. The target of a switchover gets them only if no other replica stays, and the
+    /// primary only if none does.
+    pub(super) fn readers(&self, may_use_primary: bool) -> Option<Vec<&ServerAddr>> {
+        let replicas =
+            self.replicas.as_ref()?.readable.iter().filter(|(addr, _)| self.last_primary.as_ref() != Some(addr));
+        let rank = |addr, is_leaving| if is_leaving { 3 } else { u8::from(self.next.as_ref() == Some(addr)) };
+        let primary = self.last_primary.iter().filter(|_| may_use_primary).map(|addr| (2, addr));
+        let ranked = Vec::from_iter(replicas.map(|(addr, is_leaving)| (rank(addr, *is_leaving), addr)).chain(primary));
+        let best = ranked.iter().map(|(rank, _)| *rank).min();
+        Some(ranked.into_iter().filter(|(rank, _)| Some(*rank) == best).map(|(_, addr)| addr).collect())
+    }
+
     /// Sends all connections to a server that is writable.
     pub(super) fn resume(&mut self, primary: &ServerAddr) {
         (self.primary, self.last_primary) = (Some(primary.clone()), Some(primary.clone()));
@@ -116,5 +131,21 @@ mod tests {
             follow(&mut target, 2, None, is_recovering);
             assert_eq!((target.is_known, target.epoch), (false, Epoch(2)));
         }
+    }
+
+    #[test]
+    fn readers_avoid_the_next_primary_and_use_the_primary_last() {
+        let readers = |replicas: &[(&str, bool)], may_use_primary| {
+            let readable = replicas.iter().map(|(name, is_leaving)| (addr(name), *is_leaving)).collect();
+            let replicas = Some(Replicas { readable, failed: Vec::new() });
+            let target = Target { replicas, next: Some(addr("next")), ..held() };
+            Vec::from_iter(target.readers(may_use_primary).unwrap().iter().map(|addr| addr.host())).join(" ")
+        };
+        assert_eq!(
+            readers(&[("next", false), ("p", false), ("r1", false), ("r2", true), ("r3", false)], true),
+            "r1 r3"
+        );
+        assert_eq!(readers(&[("next", false), ("r1", true)], true), "next");
+        assert_eq!([true, false].map(|it| readers(&[("r1", true)], it)), ["p", "r1"]);
     }
 }

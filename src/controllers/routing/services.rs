@@ -1,6 +1,6 @@
 //! Routes write traffic through a Service without a selector. Its only endpoint is the writable primary, or it has no
 //! endpoint (I9). Changing the endpoint takes one API write. With Baton's proxy, the endpoints are the proxy's pods instead,
-//! and a failover leaves them alone.
+//! and a failover leaves them alone. The Service then has a selector for them.
 //!
 //! The Service is created in advance ([`Routing::ensure`]), so a failover only patches the EndpointSlice
 //! ([`Routing::publish`]). An object that is already correct is not written again (I12). A Service with the requested
@@ -11,19 +11,23 @@ pub mod leftover;
 pub mod objects;
 pub(crate) mod options;
 pub mod readers;
+pub(crate) mod selector;
 
 // Former module paths, kept so that programs written for earlier releases still compile.
 #[doc(hidden)]
 pub use crate::controllers::routing::external as outside;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{MutexGuard, PoisonError},
     time::Duration,
 };
 
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
-use kube::{Api, Client, ResourceExt};
+use kube::{
+    Api, Client, ResourceExt,
+    api::{Patch, PatchParams},
+};
 use tokio::sync::Mutex;
 
 use crate::{
@@ -36,11 +40,12 @@ use crate::{
         apply::apply,
         deadline::{CallError, within},
     },
-    v1alpha1::mysql_cluster::routing::ServiceOptions,
+    v1alpha1::{FIELD_MANAGER, mysql_cluster::routing::ServiceOptions},
 };
 use details::Details;
 pub(crate) use details::EndpointPod;
 use objects::{Claim, Family, claim, endpoint_of, owned_by_uid, proxies_of, service, slice, slice_name};
+use selector::Selector;
 
 pub use crate::controllers::model::routes::{ServiceConfig, ServiceRole};
 
@@ -82,16 +87,24 @@ impl RoutingError {
     }
 }
 
-/// The kind of endpoints that the primary Service should have.
+/// The kind of endpoints that a Service should have.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Front {
-    /// The primary itself.
+    /// The primary itself, or the replicas.
     #[default]
     Primary,
     /// The proxies if it has them now, and otherwise the primary. This process has not heard from the proxies.
     Unchanged,
-    /// These proxies, which are not empty and have one address family.
-    Proxies(BTreeSet<ServerAddr>),
+    Proxies(ProxyFront),
+}
+
+/// The proxies that should get the clients of a Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ProxyFront {
+    /// There is at least one, and all have one address family.
+    pub(crate) pods: BTreeMap<ServerAddr, EndpointPod>,
+    /// Whether these are exactly the pods that Kubernetes counts as ready.
+    pub(crate) are_ready: bool,
 }
 
 /// The primary Service of one cluster.
@@ -115,6 +128,7 @@ pub struct Routing {
 struct Published {
     /// The Service has been read, and is either missing or owned by this cluster.
     service_checked: bool,
+    selector: Option<Selector>,
     ipv4: SliceState,
     ipv6: SliceState,
 }
@@ -129,7 +143,7 @@ enum SliceState {
     Absent,
     /// The slice points to this server, or to none. The flag says whether the endpoint is marked as terminating.
     PointsTo(Option<ServerAddr>, bool),
-    /// The slice points to these proxies.
+    /// The slice points to these proxies. Without any, the Service selects them.
     Proxies(BTreeSet<ServerAddr>),
 }
 
@@ -173,17 +187,15 @@ impl Routing {
         self.details().update(desired, &self.config.service);
     }
 
-    /// Sets the pods of the proxy, each with its address.
-    pub(crate) fn set_proxy_pods<'a>(&self, pods: impl Iterator<Item = (&'a ServerAddr, EndpointPod)>) {
-        self.details().proxies = pods.map(|(addr, pod)| (addr.host().to_owned(), pod)).collect();
-    }
-
     fn details(&self) -> MutexGuard<'_, Details> {
         self.details.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets the kind of endpoints for the next [`Self::publish`].
     pub(crate) fn set_front(&self, front: Front) {
+        if let Front::Proxies(proxies) = &front {
+            self.details().set_proxies(proxies);
+        }
         *self.front.lock().unwrap_or_else(PoisonError::into_inner) = front;
     }
 
@@ -213,7 +225,7 @@ impl Routing {
         let mut published = self.published.lock().await;
         published.service_checked = false;
         let options = self.details().options.clone();
-        ensure(&self.services, &self.key, &self.uid, &self.config, &options).await?;
+        published.selector = ensure(&self.services, (&self.key, &self.uid), &self.config, &options, None).await?;
         published.service_checked = true;
         for family in [Family::Ipv4, Family::Ipv6] {
             *published.of(family) = self.read(family).await?;
@@ -276,7 +288,7 @@ impl Routing {
             return Ok(false);
         }
         self.check_service(&mut published).await?;
-        if Box::pin(self.publish_proxies(&mut published)).await? {
+        if Box::pin(self.publish_proxies(&mut published, false)).await? {
             return Ok(true);
         }
         // Clear the other address family first, so that the two slices never point to two different servers.
@@ -286,13 +298,17 @@ impl Routing {
         if let Some(family) = target_family {
             self.write(&mut published, family, primary).await?;
         }
+        // A failover does not depend on this. A Job may lack the permission, and the operator repeats it.
+        if let Err(error) = Box::pin(self.select(&mut published, Selector::Nothing)).await {
+            tracing::warn!(cluster = %self.key, %error, "failed to remove the proxies from the Service");
+        }
         refused.map_or(Ok(true), Err)
     }
 
     /// Checks ownership before the first write: the slice would otherwise add endpoints to an unrelated Service.
     async fn check_service(&self, published: &mut Published) -> Result<(), RoutingError> {
         if !published.service_checked {
-            read_claim(&self.services, &self.key, &self.uid, &self.config).await?;
+            published.selector = read_claim(&self.services, (&self.key, &self.uid), &self.config, None).await?.1;
             published.service_checked = true;
         }
         Ok(())
@@ -310,14 +326,29 @@ impl Routing {
             return Ok(());
         }
         self.check_service(&mut published).await?;
-        if self.publish_proxies(&mut published).await? || !self.has_proxies(&mut published).await? {
+        if Box::pin(self.publish_proxies(&mut published, true)).await? {
             return Ok(());
         }
-        let primary = primary();
-        for family in [Family::Ipv4, Family::Ipv6] {
-            self.write(&mut published, family, primary.as_ref().filter(|addr| Family::of(addr) == Some(family)))
-                .await?;
+        if self.has_proxies(&mut published).await? {
+            let primary = primary();
+            for family in [Family::Ipv4, Family::Ipv6] {
+                let primary = primary.as_ref().filter(|addr| Family::of(addr) == Some(family));
+                self.write(&mut published, family, primary).await?;
+            }
         }
+        Box::pin(self.select(&mut published, Selector::Nothing)).await
+    }
+
+    /// Changes the selector. A Service that has none does not get one that matches nothing.
+    async fn select(&self, published: &mut Published, selector: Selector) -> Result<(), RoutingError> {
+        if published.selector.unwrap_or(Selector::Nothing) == selector {
+            return Ok(());
+        }
+        let wanted = service_with((&self.key, &self.uid), &self.config, Some(selector));
+        let (params, patch) = (PatchParams::apply(FIELD_MANAGER).force(), Patch::Apply(&wanted));
+        published.service_checked = false;
+        within(BUDGET, "apply the Service", self.services.patch(&self.config.service, &params, &patch)).await?;
+        (published.service_checked, published.selector) = (true, Some(selector));
         Ok(())
     }
 
@@ -331,15 +362,23 @@ impl Routing {
         Ok([&published.ipv4, &published.ipv6].iter().any(|state| matches!(state, SliceState::Proxies(_))))
     }
 
-    /// Points the Service to the proxies, if it should have them. Returns whether it has them.
-    async fn publish_proxies(&self, published: &mut Published) -> Result<bool, RoutingError> {
+    /// Points the Service to the proxies, if it should have them. Returns whether it has them. A failover does not wait
+    /// for the selector, which changes only with `may_hand_over`.
+    async fn publish_proxies(&self, published: &mut Published, may_hand_over: bool) -> Result<bool, RoutingError> {
         let front = self.front.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if front == Front::Primary {
             return Ok(false);
         }
         let has_proxies = self.has_proxies(published).await?;
-        let Front::Proxies(proxies) = front else { return Ok(has_proxies) };
-        let Some(family) = proxies.first().and_then(Family::of) else { return Ok(false) };
+        let Front::Proxies(front) = front else { return Ok(has_proxies) };
+        let Some(family) = front.pods.keys().next().and_then(Family::of) else { return Ok(false) };
+        let mut is_selected =
+            published.selector == Some(Selector::Proxies) && *published.of(family) == SliceState::Proxies([].into());
+        if front.are_ready && may_hand_over && !is_selected && has_proxies {
+            self.select(published, Selector::Proxies).await?;
+            is_selected = selector::are_listed(&self.slices, &self.config.service, &front).await?;
+        }
+        let proxies = if front.are_ready && is_selected { [].into() } else { front.pods.into_keys().collect() };
         let (wanted, state) = (self.proxy_slice(family, &proxies), SliceState::Proxies(proxies));
         if *published.of(family) != state {
             *published.of(family) = SliceState::Unknown;
@@ -347,6 +386,9 @@ impl Routing {
             *published.of(family) = state;
         }
         self.write(published, if family == Family::Ipv4 { Family::Ipv6 } else { Family::Ipv4 }, None).await?;
+        if !front.are_ready && may_hand_over {
+            self.select(published, Selector::Nothing).await?;
+        }
         Ok(true)
     }
 
@@ -355,8 +397,7 @@ impl Routing {
     }
 
     async fn apply(&self, slice: &EndpointSlice) -> Result<(), CallError> {
-        let params = kube::api::PatchParams::apply(crate::v1alpha1::FIELD_MANAGER).force();
-        let (name, patch) = (slice.name_any(), kube::api::Patch::Apply(slice));
+        let (name, params, patch) = (slice.name_any(), PatchParams::apply(FIELD_MANAGER).force(), Patch::Apply(slice));
         within(BUDGET, "apply the EndpointSlice", self.slices.patch(&name, &params, &patch)).await.map(drop)
     }
 
@@ -404,36 +445,46 @@ fn same(found: &EndpointSlice, wanted: &EndpointSlice) -> bool {
     present == expected && wanted.labels().iter().all(|(name, value)| found.labels().get(name) == Some(value))
 }
 
-/// Creates the Service if it is missing, and updates it if it differs.
-async fn ensure(
-    services: &Api<Service>,
-    key: &ClusterKey,
-    uid: &str,
-    config: &ServiceConfig,
-    options: &ServiceOptions,
-) -> Result<(), RoutingError> {
-    let (claim, wanted) = (read_claim(services, key, uid, config).await?, service(key, uid, config));
-    if claim == Claim::Missing {
-        Box::pin(options::create(services, &wanted, options)).await?;
-    }
-    if claim != Claim::AsWanted {
-        apply(services, &config.service, "apply the Service", &wanted).await?;
-    }
-    Ok(())
+/// The key and the UID of a `MysqlCluster`.
+type Owner<'a> = (&'a ClusterKey, &'a str);
+
+fn service_with((key, uid): Owner<'_>, config: &ServiceConfig, selector: Option<Selector>) -> Service {
+    let mut built = service(key, uid, config);
+    selector.inspect(|selector| selector.add_to(&mut built, &key.name, config.part));
+    built
 }
 
-/// Compares the Service with the desired one. Fails if Baton does not own it.
+/// Creates the Service if it is missing, and updates it if it differs. Returns its selector, which stays unless one is given.
+async fn ensure(
+    services: &Api<Service>,
+    owner: Owner<'_>,
+    config: &ServiceConfig,
+    options: &ServiceOptions,
+    selector: Option<Selector>,
+) -> Result<Option<Selector>, RoutingError> {
+    let (claim, selector) = read_claim(services, owner, config, selector).await?;
+    if claim == Claim::Missing {
+        Box::pin(options::create(services, &service_with(owner, config, None), options)).await?;
+    }
+    if claim != Claim::AsWanted {
+        Box::pin(apply(services, &config.service, "apply the Service", &service_with(owner, config, selector))).await?;
+    }
+    Ok(selector)
+}
+
+/// Compares the Service with the desired one, which has `selector` or else its own. Fails if Baton does not own it.
 async fn read_claim(
     services: &Api<Service>,
-    key: &ClusterKey,
-    uid: &str,
+    owner: Owner<'_>,
     config: &ServiceConfig,
-) -> Result<Claim, RoutingError> {
+    selector: Option<Selector>,
+) -> Result<(Claim, Option<Selector>), RoutingError> {
     let name = &config.service;
     let found = within(BUDGET, "read the Service", services.get_opt(name)).await?;
-    match claim(found.as_ref(), uid, &service(key, uid, config)) {
+    let selector = selector.or_else(|| Selector::of(found.as_ref()?));
+    match claim(found.as_ref(), owner.1, &service_with(owner, config, selector)) {
         Claim::Foreign(reason) => Err(RoutingError::Foreign { service: name.clone(), reason }),
-        claim => Ok(claim),
+        claim => Ok((claim, selector)),
     }
 }
 

@@ -23,7 +23,8 @@ async fn write_routes_are_unchanged_while_no_primary_is_writable() {
     let readers = BTreeSet::from([addr("db-2:3306")]);
     let writer = |sure| Some(Writer { server: addr("db-1:3306"), epoch: Epoch(3), sure });
     let writable = ClusterView { writer: writer(true), readers: Some(readers.clone()), ..view() };
-    let targets = |view: &ClusterView| routes(&desired, view).into_iter().collect::<BTreeMap<_, _>>();
+    let targets =
+        |view: &ClusterView| routes(&desired, view, &Front::Unchanged).into_iter().collect::<BTreeMap<_, _>>();
     let all = targets(&writable);
     assert_eq!(all.keys().cloned().collect::<BTreeSet<_>>(), names(&desired), "every route in the spec has a target");
     let Some(Route::Dns { to, epoch, .. }) = all.get("db.example") else { panic!("{all:?}") };

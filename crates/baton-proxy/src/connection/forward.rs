@@ -1,19 +1,19 @@
 //! Sends a command to the server, and its response to the client. Both are streamed.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, timeout};
 
 use super::{Connection, End, client_disconnected, replaced};
 use crate::{
     channel::Channel,
-    control::Reason,
+    control::{Location, Reason},
     decide::Demand,
     protocol::{
         Capabilities, FRAGMENT, HEADER, Malformed, Reader, Status,
         command::{self, Types},
         header,
-        outcome::{ServerError, Tracking},
+        outcome::ServerError,
         put_header,
         response::Shape,
     },
@@ -57,6 +57,13 @@ impl Command {
             Some(scanner) => scanner.effects(),
             None => &self.effects,
         }
+    }
+
+    /// Checks whether the command names a tracker, and does nothing that the proxy needs its own trackers for. It then runs
+    /// with the client's trackers, so that its response is the server's own.
+    fn runs_untracked(&self) -> bool {
+        let unseen = Does::SEVERAL | Does::CALL | Does::EXECUTE | Does::READ_WARNINGS | Does::READ_COUNTS;
+        self.length <= HEAD_MAX && self.effects().does & (Does::TRACK | unseen) == Does::TRACK
     }
 
     pub(super) fn demand(&self) -> Demand {
@@ -147,11 +154,14 @@ impl Connection {
         if let Some((id, upstream)) = statement.and_then(|statement| statement.server_id).zip(self.upstream.as_mut()) {
             upstream.channel.sequence = 0;
             upstream.channel.push(&[&[command::CLOSE][..], &id.to_le_bytes()].concat());
+            let server = Arc::clone(&upstream.server);
             tokio::select! {
                 biased;
                 // The next wait notices a lost server.
                 _ = upstream.channel.flush() => {}
-                () = replaced(&mut self.plan, self.generation) => (self.upstream, self.lost) = (None, Some(true)),
+                () = replaced(&mut self.plan, self.generation, &server) => {
+                    (self.upstream, self.lost) = (None, Some(Instant::now()));
+                }
             }
         }
     }
@@ -173,17 +183,20 @@ impl Connection {
         self.client.consume(HEADER + command.head_length());
         // From here on the command may run, and the server connection can only be dropped until its response has ended.
         self.is_waiting = false;
-        let (mut changes, generation) = (self.plan.clone(), self.generation);
+        let (mut changes, generation, server) = (self.plan.clone(), self.generation, Arc::clone(&upstream.server));
         let lost = if self.slot.lock().is_streaming { Reason::BinlogStream } else { Reason::CommandInFlight };
         let ending = tokio::select! {
             biased;
             ending = self.exchange(&mut command, shape, &mut upstream) => ending?.ok_or(lost)?,
-            () = replaced(&mut changes, generation) => return Err(lost.into()),
+            () = replaced(&mut changes, generation, &server) => return Err(lost.into()),
         };
         self.upstream = Some(upstream);
         self.note_ending(&command, shape, ending, payload);
         if self.needs_follow_up(&command, ending) {
             Box::pin(self.follow_up(&command, ending)).await?;
+        }
+        if let Some(visited) = self.upstream.take_if(|_| std::mem::take(&mut self.is_visiting)) {
+            Box::pin(visited.quit()).await;
         }
         Ok(())
     }
@@ -214,34 +227,50 @@ impl Connection {
         let statement = command.statement.and_then(|id| self.session.statements.get(id));
         statement.is_some_and(|statement| statement.server_id.is_none() && command.code != command::RESET)
             || self.killed_id(command).is_some()
+            || self.is_tracked && command.runs_untracked()
     }
 
     /// Runs the proxy's commands that a command depends on. Returns false if the client has been answered instead.
     async fn run_own_commands(&mut self, command: &Command) -> Result<bool, End> {
         if let Some(id) = self.killed_id(command) {
-            self.translate_kill(command, id).await;
+            self.translate_kill(command, id).await?;
         } else if let Some(error) = self.prepare_again(command.statement.unwrap_or_default()).await? {
             return self.answer(command, &error).await.map(|()| false);
+        }
+        if self.is_tracked && command.runs_untracked() {
+            let answers = self.ask(&self.session.untrack_requests()).await.ok_or(Reason::UnknownState)?;
+            self.session.take_late_changes(answers.get(..1).unwrap_or_default(), Does::empty());
         }
         Ok(true)
     }
 
     /// Replaces the ID that a driver has from a greeting by that on the server. The connection can be on another proxy.
-    async fn translate_kill(&mut self, command: &Command, id: u32) {
-        let Some(real) = self.proxy.server_id(id, self.generation).await else { return };
+    async fn translate_kill(&mut self, command: &Command, id: u32) -> Result<(), End> {
+        let Some(Location { server, id: real }) = self.proxy.locate_anywhere(id).await else { return Ok(()) };
+        let is_there = |upstream: &Option<Upstream>| upstream.as_ref().is_some_and(|it| it.server.address == server);
+        let does_nothing_else = (command.effects.does - Does::OTHER).is_empty() && command.effects.written.is_empty();
+        if !is_there(&self.upstream) && does_nothing_else {
+            self.visit(&server).await?;
+        }
+        if !is_there(&self.upstream) {
+            return Ok(());
+        }
         let (place, bytes) = match &command.effects.kill {
             Some((_, place)) => (command.text_offset + place.start, format!("{real:<0$}", place.len()).into_bytes()),
             None => (1, real.to_le_bytes().to_vec()),
         };
         let target = self.client.unread_mut().iter_mut().skip(HEADER + place);
         target.zip(bytes).for_each(|(byte, new)| *byte = new);
+        Ok(())
     }
 
     /// Prepares a statement on the current server, with the schema and settings of its first time. Returns the server's
     /// error if the statement is no longer valid.
     async fn prepare_again(&mut self, id: u32) -> Result<Option<ServerError>, End> {
         let current = self.session.parsing_context();
-        let Some(Statement { payload, context, .. }) = self.session.statements.get(id) else { return Ok(None) };
+        let Some(Statement { payload, context, server_id: None, .. }) = self.session.statements.get(id) else {
+            return Ok(None);
+        };
         let [before, after] = [context, &current].map(|it| if *context == current { Vec::new() } else { it.enter() });
         let (position, prepare) = (before.len(), Request::Prepare(payload.clone()));
         let mut answers = self.ask(&[before, vec![prepare], after].concat()).await.ok_or(Reason::RestoreFailed)?;
@@ -308,17 +337,13 @@ impl Connection {
         let Some(shape) = shape else { return Ok(Some(Ending::default())) };
         if matches!(command.code, command::QUERY | command::EXECUTE) {
             self.session.run(&command.effects);
-            if command.effects.locks > 0 || command.effects.does.contains(Does::CALC_FOUND_ROWS) {
+            if command.effects.locks > 0
+                || command.effects.does.intersects(Does::CALC_FOUND_ROWS | Does::CREATE_TEMPORARY)
+            {
                 self.work_began = Some(Instant::now());
             }
         }
-        if command.effects().does.contains(Does::TRACK)
-            && matches!(self.tracking, Tracking::Default | Tracking::Requested)
-        {
-            let has_all = command.effects.assigned.iter().any(|name| name == "session_track_transaction_info");
-            self.tracking = if has_all { Tracking::All } else { Tracking::Requested };
-        }
-        let mut response = upstream.response(shape, self.tracking);
+        let mut response = upstream.response(shape, self.tracking(command.runs_untracked()));
         let (client, server) = (&mut self.client, &mut upstream.channel);
         let mut execution = Execution::new(&mut self.session, command.effects().does);
         while !response.is_complete() {
@@ -345,8 +370,9 @@ impl Connection {
     /// Updates the session after a response. `payload` is the head of a command that the proxy may have to repeat.
     fn note_ending(&mut self, command: &Command, shape: Option<Shape>, ending: Ending, payload: Option<Vec<u8>>) {
         let has_cursor = ending.status & (Status::CURSOR_EXISTS | Status::LAST_ROW_SENT) == Status::CURSOR_EXISTS;
-        if !ending.failed && command.effects().does.contains(Does::COLLATE) {
+        if !ending.failed && command.effects().does.intersects(Does::COLLATE | Does::DROP_TABLE) {
             self.session.keep_collation(command.effects());
+            self.session.forget_dropped_tables(command.effects());
         }
         let payload = payload.filter(|_| command.length <= HEAD_MAX).unwrap_or_default();
         match (command.statement, shape, ending.prepared) {
@@ -390,9 +416,9 @@ impl Connection {
             let answers = self.ask(&Session::start_requests()).await.ok_or(Reason::UnknownState)?;
             self.session.take_start(&answers);
         }
-        if does.contains(Does::TRACK) && self.ask(&[sql::track()]).await.is_none_or(|it| it.iter().any(Answer::failed))
-        {
-            self.session.pin(Reason::UnknownState);
+        if does.contains(Does::TRACK) {
+            let answers = self.ask(&Session::retrack_requests()).await.unwrap_or_default();
+            self.session.take_retrack(&answers, command.effects());
         }
         if self.session.can_be_read_unnoticed(does) {
             self.read_state(false).await?;

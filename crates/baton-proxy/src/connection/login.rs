@@ -3,7 +3,14 @@
 //! The server connection uses TLS exactly if the client does, so that `REQUIRE SSL` and `require_secure_transport` still
 //! apply. Over TLS the proxy asks for the password, as a server with an empty cache does. Any other exchange is relayed.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io::{
+        self,
+        ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof},
+    },
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -16,7 +23,7 @@ use crate::{
         Capabilities, HEADER, Malformed,
         auth::{self, CACHING_SHA2, Challenge, PASSWORD_NEEDED, Password, SCRAMBLE_ACCEPTED},
         handshake::{self, ATTRIBUTE_ADDRESS, ATTRIBUTE_ID, Greeting, Login, Proof, TLS_REQUEST},
-        outcome::{Outcome, ServerError, Tracking},
+        outcome::{Outcome, ServerError},
     },
     session::{Session, sql},
     upstream::{Failure, LOGIN_STEPS, Upstream},
@@ -26,7 +33,7 @@ use crate::{
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Part of that time within which the client must have sent its login request. The rest is for ending the handshake.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
-const NO_COMPRESSION: &str = "Baton's proxy does not support compression; turn it off in the client";
+const NO_COMPRESSION: &str = "it does not support compression; turn it off in the client";
 /// A plugin that no account has. The server then names the right one, with a new nonce.
 const NO_PLUGIN: &[u8] = b"baton_change_user";
 
@@ -50,17 +57,30 @@ impl Connection {
         match timeout(REQUEST_TIMEOUT, self.receive_request(&greeting, tls)).await {
             Ok(Ok(offer)) => self.log_in(upstream, &access, offer).await,
             failed => {
-                let message = match &failed {
-                    Ok(Err(error)) if error.kind() == io::ErrorKind::Unsupported => NO_COMPRESSION,
-                    _ => "Bad handshake",
-                };
+                self.refuse_handshake(failed.ok().and_then(Result::err), REQUEST_TIMEOUT);
                 self.slot.lock().busy_since = None;
-                self.client.push(&ServerError::new(1043, b"08S01", message).encode());
                 self.client.close().await;
-                drop(timeout(LOGIN_TIMEOUT - REQUEST_TIMEOUT, upstream.abandon(None)).await);
+                drop(timeout(LOGIN_TIMEOUT - REQUEST_TIMEOUT, upstream.abandon(None, &self.proxy.placeholder)).await);
                 Err(End::Client)
             }
         }
+    }
+
+    /// Tells the client why its login has ended: for `error`, or else because it took longer than `limit`.
+    fn refuse_handshake(&mut self, error: Option<io::Error>, limit: Duration) {
+        let reason = match error {
+            // This is how a health check ends.
+            Some(error) if matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe) => return,
+            Some(error) => error.to_string(),
+            None => {
+                // The client is about to send a packet, and expects the number after that.
+                self.client.sequence = self.client.sequence.wrapping_add(1);
+                format!("it took longer than {} s", limit.as_secs())
+            }
+        };
+        tracing::info!(client = %self.address, reason, "refused a login");
+        let message = format!("Bad handshake: Baton's proxy refused the login, because {reason}");
+        self.client.push(&ServerError::new(1043, b"08S01", message).encode());
     }
 
     /// Executes `COM_CHANGE_USER` as a login on a new server connection, so that all checks of a login apply.
@@ -92,11 +112,11 @@ impl Connection {
         loop {
             self.start_work();
             let plan = self.plan.borrow_and_update().clone();
-            let target = plan.primary.as_ref().zip(plan.access.as_ref()).filter(|_| !plan.is_changing());
-            if let Some((server, access)) = target {
+            let target = plan.target().zip(plan.access.as_ref()).filter(|_| !plan.is_changing());
+            if let Some((server, access)) = &target {
                 let connected = tokio::select! {
                     connected = Upstream::connect(server) => connected,
-                    () = replaced(&mut self.plan, plan.generation) => continue,
+                    () = replaced(&mut self.plan, plan.generation, server) => continue,
                 };
                 if let Err(failure) = &connected {
                     self.proxy.registry().problem = Some(failure.to_string());
@@ -115,8 +135,9 @@ impl Connection {
                 biased;
                 Some(error) = async { refusal.take() } => error,
                 () = sleep_until(deadline) => {
-                    self.count(Some(Reason::NoPrimary), plan.generation);
-                    ServerError::new(1053, b"08S01", "Baton's proxy could not reach a primary in time (NoPrimary)")
+                    let (reason, role) = (self.lack_of_servers(), if self.is_reader() { "replica" } else { "primary" });
+                    self.count(Some(reason), plan.generation);
+                    ServerError::new(1053, b"08S01", format!("Baton's proxy could not reach a {role} in time ({reason})"))
                 }
                 () = client_disconnected(&mut self.client, 0) => return Err(End::Client),
                 _ = self.plan.changed() => continue,
@@ -142,7 +163,7 @@ impl Connection {
         }
         let (login, proof) = Login::parse(&payload, greeting.capabilities)?;
         if handshake::insists_on_compression(&payload) {
-            return Err(io::ErrorKind::Unsupported.into());
+            return Err(io::Error::other(NO_COMPRESSION));
         }
         self.login = login;
         // The flag must describe the socket, whatever the second packet claims.
@@ -166,22 +187,21 @@ impl Connection {
     async fn log_in(&mut self, mut upstream: Upstream, access: &Access, offer: Offer) -> Result<(), End> {
         self.login.add_attribute(ATTRIBUTE_ADDRESS, &self.address.to_string());
         self.login.add_attribute(ATTRIBUTE_ID, &self.id.to_string());
-        let tracks = self.login.capabilities.contains(Capabilities::SESSION_TRACK);
-        self.tracking = match (tracks, self.is_tracked) {
-            (false, _) => Tracking::None,
-            (true, true) => Tracking::Default,
-            (true, false) => Tracking::All,
-        };
+        self.slot.set_user(&self.login.user);
         let login = async {
             let accepted = self.authenticate(&mut upstream, access, offer).await?;
             let refusal = self.start_session(&mut upstream).await?;
             Ok::<_, End>(refusal.map_or(Ok(accepted), |error| Err(error.encode())))
         };
-        match timeout(LOGIN_TIMEOUT, login).await.map_err(io::Error::from)?? {
+        let Ok(result) = timeout(LOGIN_TIMEOUT, login).await else {
+            self.refuse_handshake(None, LOGIN_TIMEOUT);
+            return Err(End::Client);
+        };
+        match result? {
             Ok(accepted) => {
-                let (outcome, mut filtered) = (Outcome::of_ok(&accepted)?, Vec::new());
-                outcome.put_filtered(self.tracking, &mut filtered);
-                self.client.push(if outcome.has_changes() { &filtered } else { &accepted });
+                let mut filtered = Vec::new();
+                Outcome::of_ok(&accepted)?.put_filtered(&self.tracking(true), &mut filtered);
+                self.client.push(&filtered);
                 self.upstream = Some(upstream);
                 Ok(self.client.flush().await?)
             }

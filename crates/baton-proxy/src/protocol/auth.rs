@@ -5,6 +5,7 @@ use std::{net::IpAddr, panic::catch_unwind};
 use ipnet::IpNet;
 use mysql_common::scramble::{scramble_native, scramble_sha256};
 use secrecy::{ExposeSecret, SecretSlice};
+use sha2::{Digest, Sha256};
 
 use super::Reader;
 
@@ -61,6 +62,14 @@ impl Challenge {
     pub(crate) fn is_proven(&self, response: &[u8], password: &Password) -> bool {
         let response = if response == [0] { &[] } else { response };
         self.response(password, false).is_some_and(|expected| expected == response)
+            || self.plugin == CACHING_SHA2 && self.scramble_with_nonce_first(password) == response
+    }
+
+    /// sqlx hashes in this order. MySQL takes that for a miss of its cache, and asks for the encrypted password.
+    fn scramble_with_nonce_first(&self, password: &Password) -> Vec<u8> {
+        let once = Sha256::digest(password.expose_secret());
+        let mask = Sha256::new_with_prefix(&self.nonce).chain_update(Sha256::digest(once)).finalize();
+        once.iter().zip(mask).map(|(a, b)| a ^ b).collect()
     }
 
     /// Returns the answer to any packet of the exchange, or `None` if the proxy cannot answer it.

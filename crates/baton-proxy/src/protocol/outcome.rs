@@ -1,6 +1,6 @@
 //! The OK, EOF and error packets with which a server ends a result.
 
-use super::{Malformed, Reader, Status, put_string};
+use super::{Malformed, Reader, Status, put_string, tracking::Tracking};
 
 /// An error packet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +36,12 @@ impl ServerError {
 
     /// Checks whether the server refuses logins only for now: it is full, shutting down or in offline mode.
     pub(crate) fn is_temporary(&self) -> bool {
-        matches!(self.code, 1040 | 1053 | 1203 | 1226 | 3032)
+        self.is_full() || matches!(self.code, 1053 | 3032)
+    }
+
+    /// Checks whether the server or the account has as many connections as it may have.
+    pub(crate) fn is_full(&self) -> bool {
+        matches!(self.code, 1040 | 1203 | 1226)
     }
 }
 
@@ -66,35 +71,6 @@ impl<'a> Change<'a> {
             5 => Self::Transaction(data.string()?),
             _ => Self::Other,
         })
-    }
-}
-
-/// The entries of the session state that a client receives.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tracking {
-    /// The client does not support session tracking.
-    None,
-    /// The session changes that MySQL reports by default.
-    Default,
-    /// All but those about transactions, because the client has set another `session_track_` variable. Some drivers take a
-    /// result's last packet for a row if it has any entry.
-    Requested,
-    All,
-}
-
-impl Tracking {
-    fn includes(self, change: Change<'_>) -> bool {
-        match change {
-            _ if self == Self::None => false,
-            // MySQL reports it after every statement.
-            Change::Variable(b"statement_id", _) => false,
-            Change::Variable(name, _) if self == Self::Default => {
-                matches!(name, b"time_zone" | b"autocommit") || name.starts_with(b"character_set_")
-            }
-            Change::Characteristics(_) | Change::Transaction(_) => self == Self::All,
-            Change::Unspecified => self != Self::Default,
-            Change::Variable(..) | Change::Schema(_) | Change::Other => true,
-        }
     }
 }
 
@@ -147,14 +123,17 @@ impl<'a> Outcome<'a> {
         self.entries().map(|(change, _)| change)
     }
 
-    pub(crate) fn has_changes(&self) -> bool {
+    pub(super) fn has_changes(&self) -> bool {
         self.changes.is_some()
     }
 
     /// Appends the payload of an OK packet, without the entries that only the proxy has asked for.
-    pub(crate) fn put_filtered(&self, tracking: Tracking, output: &mut Vec<u8>) {
-        let kept = self.entries().filter(|(change, _)| tracking.includes(*change));
-        let (kept, mut status) = (Vec::from_iter(kept.flat_map(|(_, bytes)| bytes.iter().copied())), self.status);
+    pub(crate) fn put_filtered(&self, tracking: &Tracking, output: &mut Vec<u8>) {
+        if !self.has_changes() || *tracking == Tracking::All {
+            return output.extend_from_slice(self.payload);
+        }
+        let (mut kept, mut status) = (Vec::new(), self.status);
+        self.entries().for_each(|(change, entry)| tracking.put(change, entry, &mut kept));
         status.set(Status::STATE_CHANGED, !kept.is_empty());
         output.extend_from_slice(self.start);
         output.extend(status.bits().to_le_bytes().into_iter().chain(self.warnings.to_le_bytes()));
@@ -170,6 +149,7 @@ impl<'a> Outcome<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::tracking::Trackers;
 
     #[test]
     fn client_gets_only_the_entries_that_it_would_get_from_the_server() {
@@ -178,13 +158,16 @@ mod tests {
         let outcome = Outcome::of_ok(payload).unwrap();
         let changes = [Change::Variable(b"statement_id", b"94"), Change::Schema(b"t"), Change::Unspecified];
         assert_eq!(Vec::from_iter(outcome.changes()), changes);
+        let only = |values: [&str; 4]| Tracking::Only(Trackers(values.map(Into::into)).into());
         for (tracking, expected) in [
             (Tracking::None, &b"\0\0\0\x02\0\0\0"[..]),
-            (Tracking::Default, b"\0\0\0\x02\x40\0\0\0\x04\x01\x02\x01t"),
-            (Tracking::All, b"\0\0\0\x02\x40\0\0\0\x07\x01\x02\x01t\x02\x011"),
+            (only(["1", "0", "time_zone", "OFF"]), b"\0\0\0\x02\x40\0\0\0\x04\x01\x02\x01t"),
+            (only(["0", "1", "", "STATE"]), b"\0\0\0\x02\x40\0\0\0\x03\x02\x011"),
+            (only(["1", "1", "a, Statement_ID", "OFF"]), payload),
+            (Tracking::All, payload),
         ] {
             let mut output = Vec::new();
-            outcome.put_filtered(tracking, &mut output);
+            outcome.put_filtered(&tracking, &mut output);
             assert_eq!(output, expected);
         }
     }

@@ -1,10 +1,6 @@
 //! Follows the packets of a server's response, to find its end. Rows are copied as they arrive, and never collected.
 
-use super::{
-    FRAGMENT, HEADER, Malformed, Reader, Status, header,
-    outcome::{Outcome, Tracking},
-    put_header,
-};
+use super::{FRAGMENT, HEADER, Malformed, Reader, Status, header, outcome::Outcome, put_header, tracking::Tracking};
 
 /// The kind of response that a command has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -164,7 +160,7 @@ impl Response {
         let start = output.len();
         put_header(output, 0, sequence);
         match (self.interpret(payload, observer)?, self.shape) {
-            (Some(outcome), _) if outcome.has_changes() => outcome.put_filtered(self.tracking, output),
+            (Some(outcome), _) if outcome.has_changes() => outcome.put_filtered(&self.tracking, output),
             (_, Shape::Prepared(id)) if payload.first() == Some(&0) => {
                 output.extend([0].iter().chain(&id.to_le_bytes()).chain(payload.iter().skip(5)));
             }

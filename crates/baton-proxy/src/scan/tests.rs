@@ -52,7 +52,6 @@ fn user_variables_are_written_or_read() {
 #[test]
 fn state_that_cannot_move_is_found() {
     for (text, reason) in [
-        ("DO 1; create/**/TEMPORARY table t (i INT)", Reason::TemporaryTable),
         ("FLUSH TABLES WITH READ LOCK", Reason::TableLock),
         ("LOCK INSTANCE FOR BACKUP", Reason::TableLock),
         ("HANDLER t OPEN", Reason::Handler),
@@ -92,4 +91,20 @@ fn assignments_and_kill_are_found() {
     assert_eq!(scan("set names 'utf8' collate 'utf8_bin', @a = 'b' COLLATE c").collation, b"utf8_bin");
     let prepared = scan("PREPARE s FROM @a; DEALLOCATE PREPARE s").prepared;
     assert_eq!(prepared, [("s".to_owned(), true), ("s".to_owned(), false)]);
+}
+
+#[test]
+fn temporary_tables_are_named() {
+    for (text, does, tables) in [
+        ("create/**/TEMPORARY table IF NOT EXISTS `a b`.T (i INT, j INT)", Does::CREATE_TEMPORARY, &["a b.T"][..]),
+        ("CREATE TEMPORARY TABLE t SELECT a, b FROM u", Does::CREATE_TEMPORARY, &[".t"]),
+        ("DROP TEMPORARY TABLE IF EXISTS t, a.`u` CASCADE", Does::DROP_TABLE, &[".t", "a.u"]),
+        ("DROP TABLES t", Does::DROP_TABLE, &[".t"]),
+    ] {
+        let effects = scan(text);
+        let name = |(schema, name): &Table| format!("{}.{}", schema.escape_ascii(), name.escape_ascii());
+        assert_eq!(Vec::from_iter(effects.tables.iter().map(name)), tables, "{text}");
+        assert_eq!(effects.does, does | Does::SET | Does::OTHER, "{text}");
+    }
+    assert_eq!(scan("GRANT CREATE TEMPORARY TABLES ON a.* TO u").does, Does::OTHER);
 }

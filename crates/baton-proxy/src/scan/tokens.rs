@@ -1,7 +1,9 @@
 //! Splits SQL text into tokens, and skips its strings and comments. The text can arrive in pieces.
 
 /// Longest word or name that is kept whole, in bytes.
-const WORD_MAX: usize = 80;
+pub(super) const WORD_MAX: usize = 80;
+
+const BEFORE_VARIABLE: [&str; 5] = ["set", "select", "into", "do", "using"];
 
 /// The settings of a session that affect how its text is split.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -12,7 +14,7 @@ pub(crate) struct Syntax {
     pub(crate) double_bytes: bool,
 }
 
-/// A token. Words and names are in lower case.
+/// A token, as it is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Token<'a> {
     /// A keyword, identifier or number, and the position after it.
@@ -24,6 +26,24 @@ pub(super) enum Token<'a> {
     UserVariable(Option<&'a [u8]>),
     /// The name after `@@`, with its scope.
     SystemVariable(&'a [u8]),
+}
+
+impl Token<'_> {
+    /// Returns the token in lower case, with its text in `buffer`.
+    pub(super) fn lowered(self, buffer: &mut [u8; WORD_MAX]) -> Token<'_> {
+        let lower = move |text: &[u8]| {
+            let buffer = buffer;
+            buffer.iter_mut().zip(text).for_each(|(place, byte)| *place = byte.to_ascii_lowercase());
+            buffer.get(..text.len()).unwrap_or_default()
+        };
+        match self {
+            Self::Word(text, end) => Token::Word(lower(text), end),
+            Self::Symbol(symbol) => Token::Symbol(symbol),
+            Self::Quoted(text) => Token::Quoted(lower(text)),
+            Self::UserVariable(name) => Token::UserVariable(name.map(lower)),
+            Self::SystemVariable(name) => Token::SystemVariable(lower(name)),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,7 +108,7 @@ impl Tokenizer {
     /// Takes a byte of a word or name.
     fn push(&mut self, byte: u8) -> (State, bool) {
         if let Some(place) = self.word.get_mut(self.length) {
-            *place = byte.to_ascii_lowercase();
+            *place = byte;
             self.length += 1;
         }
         (self.state, true)
@@ -113,7 +133,9 @@ impl Tokenizer {
             (State::Word, _) if is_word(byte) => self.push(byte),
             (State::UserVariable | State::SystemVariable, _) if is_word(byte) || byte == b'.' => self.push(byte),
             // Only a keyword can stand directly before a variable. After another word, `@` starts a host.
-            (State::Word, b'@') if !matches!(self.word(), b"set" | b"select" | b"into" | b"do" | b"using") => {
+            (State::Word, b'@')
+                if !BEFORE_VARIABLE.iter().any(|it| it.as_bytes().eq_ignore_ascii_case(self.word())) =>
+            {
                 (end(Token::Word(self.word(), position)).0, true)
             }
             (State::Word, _) => end(Token::Word(self.word(), position)),

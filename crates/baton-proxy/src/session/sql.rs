@@ -3,7 +3,7 @@
 //! They run with the client's account and settings. Every value is therefore cast to bytes, so that it does not depend on
 //! `character_set_results`, and every query has a `LIMIT`, so that it does not depend on `sql_select_limit`.
 
-use std::fmt::Write;
+use std::{fmt::Write, sync::Arc};
 
 use super::{COLLATION, Context, NAMES, Parts, Session};
 use crate::{
@@ -12,8 +12,9 @@ use crate::{
         Reader, Status,
         outcome::{Outcome, ServerError},
         response::Observer,
+        tracking::{TRACKERS, Trackers},
     },
-    scan::Does,
+    scan::{Does, Effects},
 };
 
 /// A statement that does nothing.
@@ -127,7 +128,7 @@ fn is_plain(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"_.+-".contains(&byte)
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(super) fn hex(bytes: &[u8]) -> String {
     let mut text = "X'".to_owned();
     bytes.iter().for_each(|byte| write!(text, "{byte:02x}").unwrap_or_default());
     text + "'"
@@ -156,7 +157,7 @@ pub(crate) fn account() -> Request {
 }
 
 /// Returns the command that enables the trackers.
-pub(crate) fn track() -> Request {
+fn track() -> Request {
     set([TRACK.to_owned()])
 }
 
@@ -194,7 +195,8 @@ impl Session {
     /// Returns the commands that follow a login or a reset.
     pub(crate) fn start_requests() -> Vec<Request> {
         let columns = ["CURRENT_USER()".to_owned(), "DATABASE()".to_owned()].into_iter();
-        vec![select_with_text(columns.chain(INITIAL.map(|name| format!("@@{name}"))).map(|it| bytes_of(&it))), track()]
+        let variables = INITIAL.into_iter().chain(TRACKERS).map(|name| format!("@@{name}"));
+        vec![select_with_text(columns.chain(variables).map(|it| bytes_of(&it))), track()]
     }
 
     /// Takes the answers to [`Self::start_requests`].
@@ -204,11 +206,36 @@ impl Session {
         for (column, name) in (2..).zip(INITIAL) {
             self.set_variable(name.as_bytes(), values.value(column));
         }
+        self.trackers = Arc::new(Trackers(std::array::from_fn(|index| values.value(2 + INITIAL.len() + index).into())));
         self.take_collation_of_results(values);
         match Outcome::of_ok(&tracked.ok) {
             Ok(outcome) if !values.failed() => self.status = outcome.status,
             _ => self.pin(Reason::UnknownState),
         }
+    }
+
+    /// Returns the commands that give the server the client's trackers. The first one collects the unreported changes.
+    pub(crate) fn untrack_requests(&self) -> Vec<Request> {
+        let variables = TRACKERS.map(Vec::from).into_iter().zip(self.trackers.0.clone()).collect();
+        vec![Request::Ping, set(Context { schema: Vec::new(), variables }.assignments())]
+    }
+
+    /// Returns the commands that read the client's trackers after it has named one, and turn on those of the proxy again.
+    pub(crate) fn retrack_requests() -> Vec<Request> {
+        vec![select(TRACKERS.map(|name| bytes_of(&format!("@@{name}")))), track()]
+    }
+
+    /// Takes the answers to [`Self::retrack_requests`] after a text with these effects.
+    pub(crate) fn take_retrack(&mut self, answers: &[Answer], effects: &Effects) {
+        let Some((values, tracked)) = answers.split_first().filter(|_| !answers.iter().any(Answer::failed)) else {
+            return self.pin(Reason::UnknownState);
+        };
+        for (column, (name, value)) in TRACKERS.iter().zip(&mut Arc::make_mut(&mut self.trackers).0).enumerate() {
+            if effects.assigned.iter().any(|assigned| assigned == name) {
+                *value = values.value(column).into();
+            }
+        }
+        self.take_late_changes(tracked, Does::TRACK | Does::SET);
     }
 
     /// Takes the status and the changes that the server could not report before. `does` describes their probable cause.

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::{core::v1::ObjectReference, discovery::v1::EndpointSlice};
 
+use super::ProxyFront;
 use crate::{
     controllers::model::desired::Desired, core::model::policy::ServerFacts,
     v1alpha1::mysql_cluster::routing::ServiceOptions,
 };
 
 /// The pod behind an endpoint.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct EndpointPod {
     pub(crate) name: String,
     pub(crate) node: Option<String>,
@@ -23,7 +24,7 @@ pub(super) struct Details {
     /// The servers' pods, by IP address.
     servers: BTreeMap<String, EndpointPod>,
     /// The proxy's pods, by IP address.
-    pub(super) proxies: BTreeMap<String, EndpointPod>,
+    proxies: BTreeMap<String, EndpointPod>,
 }
 
 impl Details {
@@ -33,6 +34,10 @@ impl Details {
         let servers = desired.policy.servers.iter();
         let pod = |it: &ServerFacts| Some(EndpointPod { name: it.pod_name.clone()?, node: it.node_name.clone() });
         self.servers = servers.filter_map(|(addr, facts)| Some((addr.host().to_owned(), pod(facts)?))).collect();
+    }
+
+    pub(super) fn set_proxies(&mut self, front: &ProxyFront) {
+        self.proxies = front.pods.iter().map(|(addr, pod)| (addr.host().to_owned(), pod.clone())).collect();
     }
 
     /// Adds `targetRef` and `nodeName` to each endpoint that is a pod. Without the first, AWS's load balancers skip the

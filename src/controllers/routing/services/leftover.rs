@@ -10,6 +10,7 @@ use kube::{
 use super::{
     ServiceConfig,
     objects::{is_of, made_by_baton, owned_by_uid},
+    selector,
 };
 use crate::{
     core::model::id::ClusterKey,
@@ -30,6 +31,7 @@ pub async fn remove(
     uid: &str,
     configs: &[ServiceConfig],
 ) -> Result<usize, CallError> {
+    Box::pin(selector::clear_others(client, (key, uid), configs)).await?;
     let left = |slice: &EndpointSlice| owned_by_uid(slice, uid) && !configs.iter().any(|config| is_of(slice, config));
     remove_if(client, key, |slice| left(slice) || is_orphan(slice, &key.name)).await
 }

@@ -14,7 +14,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt;
 
-use super::{ServiceConfig, ServiceRole};
+use super::{ServiceConfig, ServiceRole, selector::Selector};
 use crate::{
     core::model::id::{ClusterKey, ServerAddr},
     k8s::{
@@ -27,9 +27,9 @@ use crate::{
 /// Port name in the Service and in its slices. Kubernetes matches the ports by this name.
 const PORT_NAME: &str = "mysql";
 /// Label that links an EndpointSlice to its Service.
-const LABEL_SERVICE: &str = "kubernetes.io/service-name";
+pub(super) const LABEL_SERVICE: &str = "kubernetes.io/service-name";
 /// Label that names a slice's controller, so that other controllers do not modify the slice.
-const LABEL_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
+pub(super) const LABEL_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
 /// Label of a slice whose endpoints are pods of Baton's proxy.
 const LABEL_PROXIED: &str = "mysql.baton.dev/proxied";
 
@@ -125,7 +125,7 @@ pub fn slice(
     slice_of(key, uid, config, slice_name(&config.service, family), family, port, endpoints)
 }
 
-/// Builds the EndpointSlice that points to the pods of Baton's proxy.
+/// Builds the EndpointSlice that points to the pods of Baton's proxy. It has none while the Service selects them.
 pub(super) fn proxy_slice(
     key: &ClusterKey,
     uid: &str,
@@ -246,7 +246,7 @@ pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
         let reason = owner.map(|owner| format!("is owned by {} {} (UID {})", owner.kind, owner.name, owner.uid));
         return Claim::Foreign(reason.unwrap_or_else(|| "is not owned by this MysqlCluster".to_owned()));
     }
-    if spec.selector.is_some_and(|selector| !selector.is_empty()) {
+    if spec.selector.is_some_and(|selector| !selector.is_empty()) && Selector::of(found).is_none() {
         return Claim::Foreign("has a selector".to_owned());
     }
     let ports = |spec: &ServiceSpec| {
@@ -256,5 +256,5 @@ pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
     let labelled =
         |labels: &BTreeMap<String, String>| wanted.labels().iter().all(|(key, value)| labels.get(key) == Some(value));
     let same = wanted.spec.as_ref().map(ports) == found.spec.as_ref().map(ports) && labelled(found.labels());
-    if same && !restored { Claim::AsWanted } else { Claim::Differs }
+    if same && !restored && Selector::of(found) == Selector::of(wanted) { Claim::AsWanted } else { Claim::Differs }
 }

@@ -12,11 +12,12 @@ use k8s_openapi::api::{
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
-    RoutingError, ServiceConfig,
+    ProxyFront, RoutingError, ServiceConfig,
     details::Details,
     ensure,
     leftover::remove_one,
     objects::{Family, endpoint, is_of, made_by_baton, owned_by_uid, slice_name, slice_of},
+    selector::{self, Selector},
 };
 use crate::{
     controllers::model::desired::Desired,
@@ -32,6 +33,8 @@ pub struct Readers {
     key: ClusterKey,
     uid: String,
     details: Details,
+    /// Whether Baton lists proxies that Kubernetes is about to list.
+    pub(crate) is_handing_over: bool,
 }
 
 impl Readers {
@@ -40,7 +43,7 @@ impl Readers {
     pub fn new(client: &Client, key: ClusterKey, uid: &str) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
         let slices = Api::namespaced(client.clone(), &key.namespace);
-        Self { services, slices, key, uid: uid.to_owned(), details: Details::default() }
+        Self { services, slices, key, uid: uid.to_owned(), details: Details::default(), is_handing_over: false }
     }
 
     /// Takes the servers' pods and the options of `service` from the spec.
@@ -60,7 +63,46 @@ impl Readers {
         to: &BTreeSet<ServerAddr>,
         leaving: &BTreeSet<ServerAddr>,
     ) -> Result<bool, RoutingError> {
-        ensure(&self.services, &self.key, &self.uid, config, &self.details.options).await?;
+        let selector = self.ensure(config, None).await?;
+        let changed = Box::pin(self.write_slices(config, to, leaving)).await?;
+        if selector == Some(Selector::Proxies) {
+            self.ensure(config, Some(Selector::Nothing)).await?;
+        }
+        let unknown = to.iter().find(|addr| Family::of(addr).is_none());
+        unknown.map_or(Ok(changed), |addr| Err(RoutingError::NotAnAddress(addr.clone())))
+    }
+
+    /// Points the replica Service to pods of Baton's proxy. Returns whether any EndpointSlice was changed.
+    pub(crate) async fn route_through(
+        &mut self,
+        config: &ServiceConfig,
+        front: &ProxyFront,
+    ) -> Result<bool, RoutingError> {
+        self.details.set_proxies(front);
+        let (proxies, none) = (front.pods.keys().cloned().collect(), BTreeSet::new());
+        self.is_handing_over = false;
+        if !front.are_ready {
+            return Box::pin(self.route_to(config, &proxies, &none)).await;
+        }
+        self.ensure(config, Some(Selector::Proxies)).await?;
+        self.is_handing_over = !selector::are_listed(&self.slices, &config.service, front).await?;
+        Box::pin(self.write_slices(config, if self.is_handing_over { &proxies } else { &none }, &none)).await
+    }
+
+    async fn ensure(
+        &self,
+        config: &ServiceConfig,
+        selector: Option<Selector>,
+    ) -> Result<Option<Selector>, RoutingError> {
+        Box::pin(ensure(&self.services, (&self.key, &self.uid), config, &self.details.options, selector)).await
+    }
+
+    async fn write_slices(
+        &self,
+        config: &ServiceConfig,
+        to: &BTreeSet<ServerAddr>,
+        leaving: &BTreeSet<ServerAddr>,
+    ) -> Result<bool, RoutingError> {
         let params = ListParams::default().labels(&made_by_baton(&self.key));
         let mut found = call("list the EndpointSlices", self.slices.list(&params)).await?.items;
         found.retain(|slice| is_of(slice, config));
@@ -81,8 +123,7 @@ impl Readers {
             remove_one(&self.slices, &old).await?;
             changed = true;
         }
-        let unknown = to.iter().find(|addr| Family::of(addr).is_none());
-        unknown.map_or(Ok(changed), |addr| Err(RoutingError::NotAnAddress(addr.clone())))
+        Ok(changed)
     }
 
     fn slices(

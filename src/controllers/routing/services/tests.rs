@@ -224,8 +224,7 @@ async fn endpoint_names_its_pod_and_node_and_a_new_leader_keeps_them() {
     let (server, proxy, primary) = (ApiServer::new(), addr("10.0.0.9:3306"), addr("10.0.0.1:3306"));
     let (first, next) = (routing(&server), routing(&server));
     let pod = EndpointPod { name: "shop-proxy-a".to_owned(), node: Some("node-1".to_owned()) };
-    first.set_proxy_pods([(&proxy, pod)].into_iter());
-    first.set_front(Front::Proxies([proxy].into()));
+    first.set_front(Front::Proxies(ProxyFront { pods: [(proxy, pod)].into(), are_ready: false }));
     next.set_front(Front::Unchanged);
     for routing in [first, next] {
         routing.ensure().await.unwrap();

@@ -11,6 +11,14 @@ use crate::v1alpha1::{common::Duration, quantity::Quantity};
 /// Type of the proxy's condition in the status of the cluster.
 pub const PROXY_READY: &str = "ProxyReady";
 
+/// Port of a proxy's pod for the clients of the replica Service.
+#[doc(hidden)]
+pub const READ_PORT: u16 = 3307;
+
+/// Start of the part of that condition's message that lists the connections which cannot move.
+#[doc(hidden)]
+pub const WOULD_CLOSE: &str = "a switchover would close";
+
 /// Returns the name of a cluster's proxy Deployment and of its PodDisruptionBudget.
 #[must_use]
 pub fn proxy_name(cluster: &str) -> String {
@@ -26,7 +34,12 @@ pub struct ProxySettings {
     #[schemars(range(min = 1, max = 32))]
     pub replicas: Option<u32>,
 
-    /// Largest number of client connections of each pod. Default: 5000.
+    /// Whether replicaService passes through the proxy too. Its connections then move to another replica before theirs
+    /// stops, and to the primary while there is no replica. A change restarts the pods. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub include_replica_service: Option<bool>,
+
+    /// Largest number of client connections of each pod, for each Service. Default: 5000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100_000))]
     pub max_connections: Option<u32>,
@@ -40,6 +53,12 @@ pub struct ProxySettings {
     /// whose transaction outlasts it is closed. At most 30s. Default: 5s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction_wait: Option<Duration>,
+
+    /// Time for which a pod that is being deleted keeps serving its connections, for example 35m. It ends earlier if its
+    /// clients have left. Set it above the lifetime of connections in your pools. A drain of the pod's node waits as long. A
+    /// change restarts the pods. At most 24h. Default: 3s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain_time: Option<Duration>,
 
     /// Name of a Secret in this namespace with tls.crt and tls.key, which the proxy presents to clients. Default: the
     /// certificate of the instances, or else one that clients cannot verify. A change of the name restarts the pods.

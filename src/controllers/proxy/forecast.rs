@@ -1,0 +1,64 @@
+//! Describes the connections that a switchover would close. Performs no IO.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use baton_proxy::control::Report;
+
+use crate::v1alpha1::mysql_cluster::proxy::WOULD_CLOSE;
+
+/// Number of groups of connections that a message names.
+const GROUPS_MAX: usize = 5;
+
+/// Returns their number, with the accounts and the remedies of the largest groups. Returns `None` if all would move.
+pub(super) fn describe<'a>(reports: impl Iterator<Item = &'a Report>) -> Option<String> {
+    let mut counts = BTreeMap::<(&str, &str), u64>::new();
+    for report in reports {
+        // A proxy of an earlier release names no accounts.
+        let unnamed = report.would_close.is_empty().then_some(("", &report.unmovable));
+        for (user, reasons) in report.would_close.iter().map(|(user, it)| (user.as_str(), it)).chain(unnamed) {
+            reasons.iter().for_each(|(reason, count)| *counts.entry((user, reason)).or_default() += count);
+        }
+    }
+    let total = Some(counts.values().sum::<u64>()).filter(|total| *total > 0)?;
+    let mut groups = Vec::from_iter(counts);
+    groups.sort_by_key(|(_, count)| Reverse(*count));
+    let named = groups.iter().take(GROUPS_MAX).map(|((user, reason), count)| {
+        let whose = if user.is_empty() { String::new() } else { format!(" of {user:?}") };
+        format!("{count}{whose} with {reason} ({})", remedy(reason))
+    });
+    let (plural, rest) =
+        (if total == 1 { "" } else { "s" }, if groups.len() > GROUPS_MAX { ", and others" } else { "" });
+    Some(format!("{WOULD_CLOSE} {total} connection{plural}: {}{rest}", Vec::from_iter(named).join(", ")))
+}
+
+fn remedy(reason: &str) -> &'static str {
+    match reason {
+        "PasswordUnknown" => "use TLS, or add the account's Secret to spec.routing.proxy.accountSecretNames",
+        "OpenTransaction" => "commit before a connection becomes idle",
+        "OpenCursor" => "close each statement that has a cursor",
+        "TableLock" | "UserLock" => "release the lock, or let the client reconnect",
+        "TemporaryTable" => "drop each one in a statement of its own",
+        "SqlPrepare" => "run DEALLOCATE PREPARE",
+        "BinlogStream" => "let the reader reconnect",
+        "ServerNotSupported" => "upgrade to MySQL 5.7.20 or later",
+        _ => "let the pool reset the connections that it takes back",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn largest_group_of_all_proxies_comes_first() {
+        let of = |reason: &str, count| BTreeMap::from([(reason.to_owned(), count)]);
+        let named = Report { would_close: [("app".to_owned(), of("SqlPrepare", 2))].into(), ..Report::default() };
+        let earlier = Report { unmovable: of("BinlogStream", 3), ..Report::default() };
+        assert_eq!(describe([Report::default()].iter()), None);
+        assert_eq!(
+            describe([&earlier, &named, &named].into_iter()).unwrap(),
+            "a switchover would close 7 connections: 4 of \"app\" with SqlPrepare (run DEALLOCATE PREPARE), \
+             3 with BinlogStream (let the reader reconnect)"
+        );
+    }
+}
