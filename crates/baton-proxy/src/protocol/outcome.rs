@@ -163,7 +163,8 @@ mod tests {
             (Tracking::None, &b"\0\0\0\x02\0\0\0"[..]),
             (only(["1", "0", "time_zone", "OFF"]), b"\0\0\0\x02\x40\0\0\0\x04\x01\x02\x01t"),
             (only(["0", "1", "", "STATE"]), b"\0\0\0\x02\x40\0\0\0\x03\x02\x011"),
-            (only(["1", "1", "a, Statement_ID", "OFF"]), payload),
+            (only(["1", "1", "a, statement_id", "OFF"]), payload),
+            (only(["0", "0", "Statement_ID", "OFF"]), b"\0\0\0\x02\x40\0\0\0\x12\0\x10\x0cStatement_ID\x0294"),
             (Tracking::All, payload),
         ] {
             let mut output = Vec::new();
