@@ -14,7 +14,7 @@ const FAILED_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Replicas {
-    /// Those that are fit for reads, each with whether its pod is being deleted.
+    /// The replicas that can serve reads. The value is true if the pod is being deleted.
     pub(super) readable: BTreeMap<ServerAddr, bool>,
     pub(super) failed: Vec<ServerAddr>,
 }
