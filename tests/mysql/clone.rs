@@ -14,12 +14,15 @@ use baton::{
     },
     mysql::clone::{CloneError, Cloner},
     testing::{
+        folder::Folder,
         series::Series,
-        servers::Server,
+        servers::{Account, Server},
         snapshot::policy,
         topology::{Options, Topology, eventually},
+        wait::until,
     },
 };
+use mysql_async::prelude::Queryable;
 
 use super::setup::{Acts, account, clock, options};
 
@@ -368,4 +371,25 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     // Without `skip_replica_start`, the rebuilt server starts replicating with the donor's channel.
     let joined = async || Ok(progress_of(&topology, &plan).await == CloneProgress::Joined);
     eventually("the rebuilt server replicates", Duration::from_secs(120), joined).await.unwrap();
+}
+
+#[tokio::test]
+async fn donor_of_another_clone_is_not_chosen() {
+    let topology = diverged_and_restarted(&[]).await;
+    let [old, new, other] = topology.servers.as_slice() else { panic!() };
+    assert_eq!(planned(&topology, "baton").await.unwrap().donor, *other.addr());
+    let (folder, donor) = (Folder::new().unwrap(), other.addr());
+    let backup = format!(
+        "SET GLOBAL clone_valid_donor_list = '{donor}', GLOBAL clone_max_data_bandwidth = 1; \
+         CLONE INSTANCE FROM baton@'{}':{} IDENTIFIED BY 'baton' DATA DIRECTORY = '{}/copy'",
+        donor.host(),
+        donor.port(),
+        folder.path().display()
+    );
+    let mut session = new.connect(Account::Baton).await.unwrap();
+    let copying = tokio::spawn(async move { session.query_drop(backup).await });
+    until("the other clone", async || folder.path().join("copy").exists().then_some(())).await;
+    let plan = planned(&topology, "baton").await.unwrap();
+    assert!(plan.donor == *new.addr() && plan.note.contains("donor of a backup"), "{plan:?} for {}", old.addr());
+    assert!(!copying.is_finished(), "{:?}", copying.await);
 }

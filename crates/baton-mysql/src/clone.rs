@@ -119,6 +119,7 @@ impl Cloner {
             closed_since_start: is_true(&plugin, "closed"),
             set_only_by_baton: is_true(&plugin, "own"),
             blocks_ddl: is_true(&plugin, "blocks"),
+            is_donor: is_true(&plugin, "donor"),
             binlog_filtered: ["Binlog_Do_DB", "Binlog_Ignore_DB"]
                 .into_iter()
                 .any(|name| text(&binlog, name).is_none_or(|found| !found.is_empty())),

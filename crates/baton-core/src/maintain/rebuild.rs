@@ -122,6 +122,9 @@ pub struct Facts {
     pub binlog_filtered: bool,
     /// Whether the server blocks DDL while it is a donor (`clone_block_ddl`).
     pub blocks_ddl: bool,
+    /// Whether the server is the donor of another clone, such as a backup. MySQL serves one at a time.
+    #[doc(hidden)]
+    pub is_donor: bool,
     /// Settings that must be equal on the donor and the recipient, by name.
     pub alike: BTreeMap<String, String>,
     /// Global privileges of Baton's account.

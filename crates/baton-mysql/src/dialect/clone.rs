@@ -28,9 +28,9 @@ const SET_ONLY_BY_CURRENT_USER: &str = "(SELECT MIN(SET_USER <=> SUBSTRING_INDEX
     WHERE VARIABLE_SOURCE = 'DYNAMIC' AND (VARIABLE_NAME IN ('read_only', 'super_read_only', 'offline_mode') \
     OR VARIABLE_NAME LIKE 'rpl_semi_sync_source%'))";
 
-/// Builds the query for five facts: whether the clone plugin is active, the current account, whether `super_read_only`
-/// has been on since startup, whether only this account has fenced the server, and whether `clone_block_ddl` blocks DDL
-/// during a clone.
+/// Builds the query for six facts: whether the clone plugin is active, the current account, whether `super_read_only`
+/// has been on since startup, whether only this account has fenced the server, whether `clone_block_ddl` blocks DDL
+/// during a clone, and whether the server is a donor now.
 #[must_use]
 pub fn facts() -> String {
     format!(
@@ -38,7 +38,8 @@ pub fn facts() -> String {
          AND PLUGIN_STATUS = 'ACTIVE') AS active, CURRENT_USER() AS account, {READ_ONLY_SINCE_START} AS closed, \
          {SET_ONLY_BY_CURRENT_USER} AS own, \
          (SELECT COUNT(*) FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'clone_block_ddl' \
-         AND VARIABLE_VALUE = 'ON') AS blocks"
+         AND VARIABLE_VALUE = 'ON') AS blocks, \
+         EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND = 'clone') AS donor"
     )
 }
 

@@ -124,6 +124,9 @@ fn check_compatibility(
     if donor.facts.blocks_ddl {
         return Err(waits(format!("{addr} would block DDL during the clone; set clone_block_ddl = OFF")));
     }
+    if donor.facts.is_donor {
+        return Err(waits(format!("{addr} is the donor of a backup or of another clone")));
+    }
     if let Some(what) = differs(&donor.facts, &recipient.facts) {
         return Err(waits(format!("{what} differs between {addr} and the server to rebuild")));
     }

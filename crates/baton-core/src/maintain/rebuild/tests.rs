@@ -40,6 +40,7 @@ fn facts() -> Facts {
         set_only_by_baton: true,
         binlog_filtered: false,
         blocks_ddl: false,
+        is_donor: false,
         alike: [("innodb_page_size".to_owned(), "16384".to_owned())].into(),
         rights: rights.map(str::to_owned).into(),
         account: "'baton'@'%'".to_owned(),
