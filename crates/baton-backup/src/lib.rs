@@ -63,3 +63,5 @@ pub mod verify;
 
 pub use error::{Error, Kind, Result};
 pub use progress::Progress;
+#[doc(hidden)]
+pub use progress::ms_since;

@@ -22,7 +22,10 @@ pub struct Progress {
     awaited: Arc<Mutex<Weak<String>>>,
 }
 
-fn ms_since(time: Instant) -> u64 {
+/// Returns the milliseconds since `time`.
+#[doc(hidden)]
+#[must_use]
+pub fn ms_since(time: Instant) -> u64 {
     time.elapsed().as_millis().try_into().unwrap_or(u64::MAX)
 }
 

@@ -26,6 +26,9 @@ pub const ASSIGN: &str = "/assign";
 /// `POST` with [`Settings`] to an instance manager: replaces the credentials of its running restore.
 #[doc(hidden)]
 pub const RENEW: &str = "/renew";
+/// The step in which the Job of a `PartialRestore` writes to the cluster.
+#[doc(hidden)]
+pub const COPYING_BACK: &str = "copying the tables to the primary";
 
 /// The repository and the servers of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

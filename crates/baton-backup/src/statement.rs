@@ -31,7 +31,7 @@ impl Affected {
 }
 
 /// The database that the restore of a table drops twice. A search for drops would list it first.
-const STAGING: &str = "baton_restore_staging";
+const STAGING: &str = baton_core::instances::settings::RESTORE_STAGING;
 
 /// Returns what a statement drops or truncates. `default` is the session's database.
 pub(crate) fn affected(default: &str, text: &str) -> Vec<Affected> {

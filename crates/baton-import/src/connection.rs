@@ -32,8 +32,8 @@ pub(crate) const QUICK: Duration = Duration::from_secs(15);
 pub(crate) const STALL: Duration = Duration::from_secs(300);
 /// Deadline of a statement that reads the catalog, creates an object or moves one batch of rows.
 pub(crate) const SLOW: Duration = Duration::from_secs(600);
-/// Deadline of a statement that can scan a whole table.
-pub(crate) const SCAN: Duration = Duration::from_secs(12 * 3600);
+/// Deadline of a statement that can scan a whole table. The index of a table of terabytes takes more than a day.
+pub(crate) const SCAN: Duration = Duration::from_secs(7 * 24 * 3600);
 
 const PROGRAM: &str = "baton/import";
 /// Number of statements that are sent in one round trip.

@@ -14,7 +14,7 @@ use baton_backup::{
     Kind, Result, assignments, data,
     estimate::Measured,
     format::{self, Backup, FORMAT},
-    head,
+    head, ms_since,
     plan::Target,
     protocol::{Assignment, BackupResult, PartialRestore, Stored},
     repository::Repository,
@@ -121,10 +121,6 @@ async fn make(
         never = job.renew_credentials() => match never {},
     };
     Ok(Stored { bytes: backup.data.bytes(), id: backup.id, name: backup.name, time: backup.time, problem: None })
-}
-
-fn ms_since(start: Instant) -> u64 {
-    start.elapsed().as_millis().try_into().unwrap_or(u64::MAX)
 }
 
 /// Describes the current step for the status.

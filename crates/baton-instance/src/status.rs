@@ -69,7 +69,7 @@ pub(super) async fn report(manager: &Manager) -> Report {
     manager.update(|state| {
         state.report.volume = space.ok().and_then(Result::ok).or(state.report.volume);
         if let Some((crash, (since, _))) = state.report.rewind.crash.as_mut().zip(state.crashed.as_ref()) {
-            crash.waited_ms = since.elapsed().as_millis().try_into().unwrap_or(u64::MAX);
+            crash.waited_ms = baton_backup::ms_since(*since);
         }
         let problems = [
             &state.report.problem,

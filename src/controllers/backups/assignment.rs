@@ -28,6 +28,9 @@ use crate::{
     },
 };
 
+/// Use of a volume from which no tables are restored to it. Binary logs are purged before that.
+const FULL_PERCENT: u32 = 95;
+
 pub(super) fn build(
     cluster: &MysqlCluster,
     spec: &Backup,
@@ -93,6 +96,12 @@ pub(super) fn running_clone(cluster: &MysqlCluster) -> Option<String> {
         })
     };
     status.instances.iter().find_map(of_instance).or_else(of_rebuild)
+}
+
+/// Returns an instance whose volume has no room for restored tables. A full volume would stop the cluster's writes.
+pub(super) fn full_volume(cluster: &MysqlCluster) -> Option<&str> {
+    let instances = &cluster.status.as_ref()?.instances;
+    instances.iter().find(|it| it.volume_used_percent >= Some(FULL_PERCENT)).map(|it| it.name.as_str())
 }
 
 #[cfg(test)]

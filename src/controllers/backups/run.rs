@@ -18,7 +18,7 @@ use super::{
     timeout,
 };
 use crate::{
-    backup::protocol::{ASSIGN, Assignment, BackupResult},
+    backup::protocol::{ASSIGN, Assignment, BackupResult, COPYING_BACK},
     controllers::{
         control::Managers,
         instances::{architecture, observe::pod_problem},
@@ -30,7 +30,7 @@ use crate::{
         jobs::{Outcome, outcome},
     },
     v1alpha1::{
-        MysqlBackup, MysqlBackupStatus,
+        MysqlBackup, MysqlBackupStatus, MysqlCluster,
         mysql_backup::{BackupPhase, RestoreTest, TestResult},
     },
 };
@@ -138,9 +138,8 @@ pub(super) async fn advance(
     if let Some(restore) = status.test.take_if(|_| backup.spec.restore_only.is_some()) {
         status.message = restore.message;
     }
-    let clone = context.ok().and_then(|context| assignment::running_clone(context.builder.cluster));
-    if let Some(clone) = clone.filter(|_| status.message.starts_with("waiting") && !status.test_only) {
-        status.message = format!("{clone}; {}", status.message);
+    if let Ok(context) = context {
+        apply_cluster_state(context.builder.cluster, &mut status);
     }
     let is_unchanged =
         backup.status.as_ref().is_some_and(|it| (it.phase, &it.message) == (status.phase, &status.message));
@@ -169,6 +168,20 @@ pub(super) async fn advance(
         drop(delete(&jobs, &job).await);
     }
     Ok(Some(status))
+}
+
+/// Names the clone that a backup waits for, and fails the restore of a table that would fill a volume.
+fn apply_cluster_state(cluster: &MysqlCluster, status: &mut MysqlBackupStatus) {
+    let is_waiting = status.message.starts_with("waiting") && !status.test_only;
+    if let Some(clone) = assignment::running_clone(cluster).filter(|_| is_waiting) {
+        status.message = format!("{clone}; {}", status.message);
+    }
+    let is_writing = status.phase == BackupPhase::Running && status.message.contains(COPYING_BACK);
+    if let Some(name) = assignment::full_volume(cluster).filter(|_| is_writing) {
+        status.phase = BackupPhase::Failed;
+        status.message =
+            format!("the volume of {name} is almost full; increase spec.instances.storage.size, and restore again");
+    }
 }
 
 /// Deletes the Job of a failed or stuck backup, to free its volume, which is sized for a full copy of the data.

@@ -113,3 +113,20 @@ async fn stopped_copy_leaves_nothing_and_an_interrupted_one_starts_again() {
     assert!(job.result(&lab).await.test.unwrap().unwrap().contains("old.t with 5000 rows"));
     assert_eq!(lab.primary().value("SELECT COUNT(*) FROM app.t NATURAL JOIN old.t").await.unwrap(), "5000");
 }
+
+#[tokio::test]
+async fn documented_rights_suffice_and_a_missing_trigger_fails_the_restore() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    let archiver = lab.protect().await;
+    let account = "CREATE USER limited IDENTIFIED BY 'baton'; GRANT REPLICATION CLIENT, SESSION_VARIABLES_ADMIN ON *.* TO limited; \
+        GRANT ALL ON baton_restore_staging.* TO limited; GRANT ALL ON old.* TO limited; GRANT ALL ON shop.* TO limited";
+    lab.primary().query(&format!("{SCHEMA}; {account}; DROP TABLE shop.orders")).await.unwrap();
+    archiver.catches_up(&lab).await;
+    lab.assignment.sources.primary.as_mut().unwrap().0.user = "limited".into();
+
+    let message = lab.brings_back(&flag("shop", Some("orders"), "old", None)).await.unwrap();
+    assert!(message.contains("old.orders with 2 rows"), "{message}");
+    let error = lab.brings_back(&flag("shop", Some("orders"), "shop", None)).await.unwrap_err();
+    assert!(error.starts_with("the tables are in place, but") && error.contains("shop.noted"), "{error}");
+    assert_eq!(lab.orders("shop").await, lab.orders("old").await);
+}

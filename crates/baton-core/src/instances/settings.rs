@@ -34,6 +34,10 @@ pub const FIXED: &[(&str, &str)] = &[
 #[doc(hidden)]
 pub const RELAY_LOG_IN_DOUBT: u32 = 10_007;
 
+/// The database in which `restore-table` fills its tables. Its content is dropped without a check.
+#[doc(hidden)]
+pub const RESTORE_STAGING: &str = "baton_restore_staging";
+
 /// Options that a user's `config` may override.
 pub const DEFAULTS: &[(&str, &str)] = &[
     ("character_set_server", "utf8mb4"),

@@ -164,7 +164,8 @@ async fn drop_foreign_keys(local: &mut Connection) -> Result<Option<String>> {
 }
 
 impl Staged {
-    /// Copies the tables into the database `into`. Returns a description, followed by notes for the user. After an error, the
+    /// Copies the tables into the database `into`. Returns a description, followed by notes for the user, and the errors of
+    /// the views and stored programs that could not be created. After an error, the
     /// call can be repeated, and `clean_up` removes what it has written.
     ///
     /// # Errors
@@ -174,7 +175,7 @@ impl Staged {
         restored: &Login,
         (primary, into): (&Source, &str),
         progress: impl Fn(Progress) + Send + Sync,
-    ) -> Result<Vec<String>> {
+    ) -> Result<(Vec<String>, Vec<Error>)> {
         let (mut local, mut primary) = (Endpoint::Local(restored).connect().await?, Box::pin(connect(primary)).await?);
         let (tables, reporter) = (&self.catalog.tables, Reporter::new(&progress));
         primary.batch(STAGE, &[back::create_database(STAGING, &self.collation), target::use_database(STAGING)]).await?;
@@ -199,14 +200,14 @@ impl Staged {
         notes.extend(
             retyped.then(|| "warning: dates and other typed values inside JSON have become strings".to_owned()),
         );
-        notes.extend(self.finish(&mut primary).await);
+        notes.extend(primary.execute(STAGE, back::drop_staging()).await.err().map(|error| format!("warning: {error}")));
+        let errors = self.create_objects(&mut primary).await;
         tokio::join!(local.close(), primary.close());
-        Ok(notes)
+        Ok((notes, errors))
     }
 
-    /// Creates the views and stored programs. The tables are in place, so a failure is only a note. A view can depend on another.
-    async fn finish(&self, primary: &mut Connection) -> Vec<String> {
-        let cleaned = primary.execute(STAGE, back::drop_staging()).await;
+    /// Creates the views and stored programs. A view can depend on another.
+    async fn create_objects(&self, primary: &mut Connection) -> Vec<Error> {
         let mut pending = Vec::from_iter(&self.catalog.objects);
         loop {
             let (count, mut errors) = (pending.len(), Vec::new());
@@ -217,7 +218,7 @@ impl Staged {
                 }
             }
             if pending.len() == count {
-                return cleaned.err().into_iter().chain(errors).map(|error| format!("warning: {error}")).collect();
+                return errors;
             }
         }
     }

@@ -1,12 +1,10 @@
 //! Statements that copy tables from a restored backup to a running primary.
 
+pub(crate) use baton_core::instances::settings::RESTORE_STAGING as STAGING;
 use baton_mysql::dialect::identifier;
 
 use super::{join, literal, qualified};
 use crate::catalog::TableName;
-
-/// The database in which the tables are filled. Its content is dropped without a check.
-pub(crate) const STAGING: &str = "baton_restore_staging";
 
 /// Makes the session create exactly what a definition states, and replicate it.
 pub(crate) const PREPARE: &str = "SET SESSION sql_log_bin = 1, foreign_key_checks = 0, innodb_strict_mode = 0, \

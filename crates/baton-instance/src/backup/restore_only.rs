@@ -7,8 +7,9 @@ use baton_backup::{
     format::Backup,
     locate,
     plan::{Plan, Target},
-    protocol::{Assignment, PartialRestore},
+    protocol::{Assignment, COPYING_BACK, PartialRestore},
 };
+use baton_core::instances::settings::RESTORE_STAGING;
 use baton_import::{ErrorKind, Part, Source, Staged};
 use baton_mysql::local::Login;
 use jiff::Timestamp;
@@ -104,12 +105,15 @@ async fn copy(
     let (progress, mut attempts) = (&job.manager.progress, 1..ATTEMPTS);
     let primary = async || writable_primary(job).await.map_err(|error| error.message);
     loop {
-        progress.step("copying the tables to the primary");
+        progress.step(COPYING_BACK);
         let report = |it: baton_import::Progress| progress.set(it.rows, it.estimated_rows.max(it.rows + 1));
         let error = match Box::pin(staged.copy(login, (&primary().await?, part.into), report)).await {
-            // A fence confirms the waiting commits of Baton's own account, so ask the primary that is writable now.
-            Ok(notes) if Box::pin(part.has_arrived(&primary().await?)).await != Ok(false) => return Ok(notes),
-            Ok(_) => "a failover has lost the tables".to_owned(),
+            Ok(_) if !Box::pin(has_arrived(job, part)).await? => "a failover has lost the tables".to_owned(),
+            Ok((notes, errors)) if errors.is_empty() => return Ok(notes),
+            Ok((notes, errors)) => {
+                let errors = Vec::from_iter(errors.into_iter().map(|error| error.message)).join("; ");
+                return Err(format!("the tables are in place, but {errors}; {}", notes.join("; ")));
+            }
             Err(error) if is_transient(&error) => error.message,
             Err(error) => return Err(error.message),
         };
@@ -118,6 +122,19 @@ async fn copy(
         }
         tracing::warn!(error, "failed to copy the tables; starting again");
         sleep(RETRY).await;
+    }
+}
+
+/// A fence confirms the waiting commits of Baton's own account, so this asks the primary that is writable now.
+async fn has_arrived(job: &Job<'_>, part: Part<'_>) -> std::result::Result<bool, String> {
+    let mut attempts = 1..ATTEMPTS;
+    loop {
+        let primary = writable_primary(job).await.map_err(|error| error.message)?;
+        match Box::pin(part.has_arrived(&primary)).await {
+            Ok(found) => return Ok(found),
+            Err(_) if attempts.next().is_some() => sleep(RETRY).await,
+            Err(error) => return Err(format!("the tables were copied, but Baton failed to confirm that: {error}")),
+        }
     }
 }
 
@@ -130,6 +147,6 @@ fn is_transient(error: &baton_import::Error) -> bool {
 pub(super) async fn clean_up(assignment: &Assignment, error: &mut String) {
     let cleaned = async { Box::pin(baton_import::clean_up(&primary(assignment).ok()?)).await.ok() };
     if timeout(CLEAN_UP, cleaned).await.ok().flatten().is_none() {
-        error.push_str("; drop the database baton_restore_staging if it exists");
+        *error = format!("{error}; drop the database {RESTORE_STAGING} if it exists");
     }
 }
