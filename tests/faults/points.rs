@@ -58,7 +58,7 @@ pub enum At {
 }
 
 /// All effects, under the names that they pass to [`passing`](../../src/controllers/cluster/failpoint.rs).
-pub const EFFECTS: [(&str, At); 62] = [
+pub const EFFECTS: [(&str, At); 63] = [
     ("Begin", At::In(Situation::Dead)),
     ("TakeOver", At::In(Situation::TakeOver)),
     ("Refuse", At::Never("rejects a user's request before any action has started")),
@@ -121,6 +121,7 @@ pub const EFFECTS: [(&str, At); 62] = [
     ("RestoreBinlogSync", At::In(Situation::Backlog)),
     ("AdoptOwnTransactions", At::Never("follows a second fault; the simulation interrupts it")),
     ("SkipOwnDuplicate", At::NotAsked),
+    ("GoOffline", At::NotAsked),
     ("DiscardRelayLog", At::Never("only a guided recovery uses it; tests/operator/recover.rs runs that")),
 ];
 

@@ -1,6 +1,9 @@
 //! Measures instances with default settings, as writers see them. `make bench-instances` runs it with a release build.
 //! It prints a Markdown table, and asserts no time.
 
+mod size;
+mod warm_up;
+
 use std::{
     fs,
     path::PathBuf,

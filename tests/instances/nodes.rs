@@ -6,3 +6,4 @@ mod drains;
 mod failures;
 mod platforms;
 mod proxy;
+mod rewind;

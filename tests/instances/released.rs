@@ -16,6 +16,29 @@ fn manager_image(cluster: &Cluster, instance: &str) -> String {
     text(&cluster.get("pods", instance).unwrap()["spec"]["initContainers"][0]["image"])
 }
 
+fn upgrade() {
+    let upgrade =
+        ["upgrade", "baton", &path("charts/baton"), "--namespace", OPERATOR_NAMESPACE, "--reset-then-reuse-values"];
+    run("helm", &[&upgrade[..], &["--set=image.tag=dev", "--wait", "--timeout=240s"]].concat(), "");
+}
+
+/// Kills a primary with unconfirmed commits. Its manager is frozen until the failover, so that it cannot restart the server.
+fn fail_over_without_a_cut(cluster: &Cluster) {
+    let old = cluster.primary();
+    cluster.with_waiting_commits(|| {
+        cluster.signal("STOP", &old, "baton");
+        cluster.signal("KILL", &old, "mysqld");
+    });
+    cluster.wait_for_other_primary(&old);
+    cluster.signal("CONT", &old, "baton");
+    cluster.settle();
+    let files = cluster.on_volume(&old, &["find", ".", "-maxdepth", "2", "-name", "*rewind*"]);
+    assert_eq!((cluster.last_cut(), files.as_str()), (None, ""));
+    cluster.stop_writers();
+    cluster.assert_equal_tables();
+    cluster.start_writers();
+}
+
 #[test]
 #[ignore = "needs the released commit: dev/test.sh upgrade_instances"]
 fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
@@ -26,9 +49,7 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
 
     cluster.case("the upgrade restarts no database");
     let (processes, primary) = (cluster.processes(), cluster.primary());
-    let upgrade =
-        ["upgrade", "baton", &path("charts/baton"), "--namespace", OPERATOR_NAMESPACE, "--reset-then-reuse-values"];
-    run("helm", &[&upgrade[..], &["--set=image.tag=dev", "--wait", "--timeout=240s"]].concat(), "");
+    upgrade();
     let image = ["get", "deployment", "shop-archiver", "--output=jsonpath={.spec.template.spec.containers[0].image}"];
     cluster.wait_equal("the archiver's image", &"localhost/baton:dev".to_owned(), || cluster.kubectl(&image));
     cluster.settle();
@@ -36,13 +57,20 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     cluster.writes();
 
     cluster.case("a failover among the instance managers of the release");
-    cluster.crash_primary();
-    cluster.settle();
+    fail_over_without_a_cut(&cluster);
     assert_eq!(manager_image(&cluster, &cluster.primary()), "localhost/baton:released");
 
     cluster.case("the new instance managers open the volumes of the release");
     cluster.assert_rolls(|| cluster.request(ANNOTATION_RESTART));
     assert_eq!(manager_image(&cluster, &cluster.primary()), "localhost/baton:dev");
+    cluster.wait("the same range", is_protected);
+
+    cluster.case("after a rollback of the operator, a new instance manager cuts nothing");
+    cluster.wait_for_mark();
+    run("helm", &["rollback", "baton", "--namespace", OPERATOR_NAMESPACE, "--wait", "--timeout=240s"], "");
+    cluster.settle();
+    fail_over_without_a_cut(&cluster);
+    upgrade();
     cluster.wait("the same range", is_protected);
 
     cluster.case("the backup of the release and the archive of both versions restore every confirmed row");

@@ -82,7 +82,7 @@ fn capacity(claim: &Value) -> String {
 }
 
 /// Creates the file `filler`, with which a volume is `percent` full.
-fn fill(cluster: &Cluster, claim: &str, percent: u64) {
+pub fn fill(cluster: &Cluster, claim: &str, percent: u64) {
     let report = cluster.on_volume(claim, &["df", "--block-size=1", "--output=used,avail", "."]);
     let numbers: Vec<u64> = report.split_whitespace().filter_map(|word| word.parse().ok()).collect();
     let (used, available) = (numbers[0], numbers[1]);

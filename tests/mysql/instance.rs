@@ -1,5 +1,6 @@
 //! Tests the instance manager as a process, with real servers. The tests take the part of the operator.
 
+mod disk;
 mod long_starts;
 pub(crate) mod pod;
 mod repairs;

@@ -396,7 +396,10 @@ impl<W: ClusterPorts> Cluster<W> {
             // accepts writes.
             Next::Duties(mut duties) if now < self.recovery.failover_not_before => {
                 let protects = |action: &Action| {
-                    matches!(action, Action::ForgetSource | Action::Fence | Action::RestoreBinlogSync)
+                    matches!(
+                        action,
+                        Action::ForgetSource | Action::Fence | Action::GoOffline | Action::RestoreBinlogSync
+                    )
                 };
                 duties.retain(|planned| protects(&planned.action) || housekeeping::moves_workload(&planned.action));
                 self.start_housekeeping(now, until, duties);

@@ -47,6 +47,11 @@ impl Volume<'_> {
         self.0.join("primary.json")
     }
 
+    /// Returns the second name that the mark gives to the server's temporary tablespace.
+    pub(super) fn rewind_link(self) -> PathBuf {
+        self.0.join("primary.ibtmp")
+    }
+
     /// Returns the directory of exported transactions.
     pub(super) fn exports(self) -> PathBuf {
         self.0.join("exports")

@@ -28,6 +28,8 @@ const LINE_MAX: u64 = 16 * 1024;
 const LOG_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without disk I/O after which a shutdown counts as hung. A slow shutdown keeps flushing pages.
 const IDLE: Duration = Duration::from_secs(30);
+/// The same for a start. Allocating a large buffer pool needs no I/O.
+const START_IDLE: Duration = Duration::from_secs(600);
 /// Limit of a shutdown whose disk I/O continues or cannot be read.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Interval between attempts to connect to a starting server.
@@ -92,14 +94,14 @@ fn transferred(pid: Pid) -> Option<Vec<String>> {
     Some(text.lines().filter(counts).map(str::to_owned).collect())
 }
 
-/// Returns once `counters` have not changed for [`IDLE`], and never if they cannot be read.
-async fn idle<T: PartialEq>(counters: impl Fn() -> Option<T>) {
+/// Returns once `counters` have not changed for `period`, and never if they cannot be read.
+async fn idle<T: PartialEq>(period: Duration, counters: impl Fn() -> Option<T>) {
     let mut before = counters();
     loop {
-        sleep(IDLE).await;
+        sleep(period).await;
         let now = counters();
         if now.is_some() && now == before {
-            return tracing::warn!("mysqld neither reads nor writes during its shutdown; killing it");
+            return tracing::warn!("mysqld neither reads nor writes; killing it");
         }
         before = now;
     }
@@ -152,6 +154,19 @@ impl Mysqld {
         Err(self.problem(&what))
     }
 
+    /// Like [`Self::wait_for`], but fails if the server neither reads nor writes for [`START_IDLE`].
+    pub(super) async fn wait_while_working(&mut self, login: &Login) -> Result<(), Problem> {
+        let pid = self.pid();
+        tokio::select! {
+            started = self.wait_for(login) => started,
+            () = idle(START_IDLE, || transferred(pid?)) => Err(self.problem("mysqld hangs in its start")),
+        }
+    }
+
+    fn pid(&self) -> Option<Pid> {
+        Pid::from_raw(self.child.id()?.try_into().ok()?)
+    }
+
     /// Waits until the process has exited and its log has been read.
     pub(super) async fn exited(&mut self) -> Exit {
         let exit = Exit { status: self.child.wait().await.ok(), out_of_memory: oom_kills() > self.oom_kills };
@@ -167,12 +182,12 @@ impl Mysqld {
     /// Shuts the server down cleanly, and kills it if that hangs. Returns whether the shutdown was clean. The caller
     /// must make sure that no commit waits for a semi-sync ACK (M1).
     pub(super) async fn shut_down(&mut self) -> bool {
-        let pid = self.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+        let pid = self.pid();
         let signaled = pid.is_some_and(|pid| kill_process(pid, Signal::TERM).is_ok());
         let clean = signaled
             && tokio::select! {
                 exit = timeout(SHUTDOWN_MAX, self.exited()) => exit.is_ok_and(|exit| exit.code() == Some(0)),
-                () = idle(|| transferred(pid?)) => false,
+                () = idle(IDLE, || transferred(pid?)) => false,
             };
         self.kill().await;
         clean
@@ -220,9 +235,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn shutdown_counts_as_hung_only_after_the_counters_stop() {
         let began = tokio::time::Instant::now();
-        idle(|| Some(began.elapsed().as_secs().min(100))).await;
+        idle(IDLE, || Some(began.elapsed().as_secs().min(100))).await;
         assert_eq!(began.elapsed().as_secs(), 150);
-        assert!(timeout(10 * IDLE, idle(|| None::<u64>)).await.is_err());
+        assert!(timeout(10 * IDLE, idle(IDLE, || None::<u64>)).await.is_err());
     }
 
     #[test]

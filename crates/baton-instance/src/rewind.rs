@@ -10,7 +10,7 @@ use baton_core::instances::{
     protocol::Phase,
     rewind::{Crash, Cut, LastLog, Marked, Replacement, Request, Verdict},
 };
-use baton_mysql::{binlog::last_log, dialect::instance::server::COMMITS_HANG, local::within};
+use baton_mysql::{binlog::last_log, dialect::instance::server::WAITING_COMMITS, local::within};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use tokio::{
     sync::mpsc,
@@ -32,33 +32,40 @@ const HUNG: Duration = Duration::from_secs(1);
 
 /// Runs before a start that follows a crash. It never returns if the data has become unusable.
 pub(super) async fn after_crash(manager: &Manager) {
-    let Some((marked, path)) = find_open_log(manager).await else { return };
+    if let Err(reason) = Box::pin(decide_and_rewind(manager)).await {
+        manager
+            .notice("NotRewound", format!("starting the former primary with all its transactions, because {reason}"));
+    }
+}
+
+async fn decide_and_rewind(manager: &Manager) -> Result<(), String> {
+    let Some((marked, path)) = find_open_log(manager).await.map_err(|error| error.to_string())? else { return Ok(()) };
     // The file is read during the failover, but only a rewind waits for the result.
     let file = path.clone();
     let log = tokio::task::spawn_blocking(move || last_log::read(BufReader::new(File::open(file)?)));
-    let refusal = match await_verdict(manager, &marked).await {
+    match await_verdict(manager, &marked).await {
         Some(Request { verdict: Verdict::Rewind(replacement), cluster, .. }) => {
             let log = log.await.map_err(io::Error::other).flatten();
-            match Box::pin(rewind(manager, (&cluster, &replacement), path, log)).await {
-                Ok(()) => return,
-                Err(reason) => reason,
-            }
+            Box::pin(rewind(manager, (&cluster, &replacement), path, log)).await
         }
-        Some(Request { verdict: Verdict::Start(reason), .. }) => reason,
-        _ => "the operator has not responded".to_owned(),
-    };
-    manager.notice("NotRewound", format!("starting the former primary with all its transactions, because {refusal}"));
+        Some(Request { verdict: Verdict::Start(reason), .. }) => Err(reason),
+        _ => Err("the operator has not responded".to_owned()),
+    }
 }
 
-/// Returns the server's mark and its last binary log, if it has crashed as the primary and has not been started since.
-async fn find_open_log(manager: &Manager) -> Option<(Marked, PathBuf)> {
+/// Returns the server's mark and its last binary log, if it has crashed as the primary.
+async fn find_open_log(manager: &Manager) -> io::Result<Option<(Marked, PathBuf)>> {
     let (root, version) = (manager.settings.volume.clone(), manager.update(|state| state.report.version.clone()));
     let find = move || {
-        let Some(marked) = mark::read(Volume(&root), version.as_deref())? else { return Ok(None) };
-        let path = last_binary_log(Volume(&root))?;
-        Ok(last_log::is_in_use(File::open(&path)?)?.then_some((marked, path)))
+        let volume = Volume(&root);
+        let Some(path) = volume.rewind_mark().exists().then(|| last_binary_log(volume)).transpose()? else {
+            return Ok(None);
+        };
+        last_log::is_in_use(File::open(&path)?)?
+            .then(|| Ok((mark::read(volume, version.as_deref())?, path)))
+            .transpose()
     };
-    files::blocking(find).await.inspect_err(|error| tracing::warn!(%error, "failed to check for a crash")).ok()?
+    files::blocking(find).await
 }
 
 fn last_binary_log(volume: Volume<'_>) -> io::Result<PathBuf> {
@@ -101,7 +108,8 @@ async fn rewind(
         return Err("spec.instances.config names a path in the data directory".to_owned());
     }
     // After a forced deletion of its pod, the old `mysqld` can still be running on this volume.
-    let unchanged = find_open_log(manager).await.is_some_and(|found| found == (order.1.replaced.clone(), path.clone()));
+    let unchanged =
+        find_open_log(manager).await.is_ok_and(|found| found == Some((order.1.replaced.clone(), path.clone())));
     let root = manager.settings.volume.clone();
     if !unchanged || files::blocking(move || require_unused(Volume(&root))).await.is_err() {
         return Err("another process uses its data directory".to_owned());
@@ -138,8 +146,10 @@ pub(super) async fn accept(manager: &Manager, request: Request) {
 
 /// Kills a replaced primary that is frozen, or whose commits wait. A fence would commit them, and SIGKILL confirms none.
 async fn kill_if_hung(manager: &Manager) {
-    let waits =
-        async { Ok(!Role::read(manager).await?.read_only && manager.query(COMMITS_HANG).await?.concat() == ["1"]) };
+    let waits = async {
+        Ok(!Role::read(manager).await?.read_only
+            && manager.query(WAITING_COMMITS).await?.concat().iter().any(|count| count != "0"))
+    };
     let hangs = async { within(HUNG, Box::pin(waits)).await.unwrap_or_else(|error| error.code.is_none()) };
     let may_rewind =
         || manager.phase() == Phase::Running && manager.update(|state| state.report.rewind.primary.is_some());

@@ -5,7 +5,7 @@ use std::{convert::Infallible, future::pending, time::Duration};
 
 use baton_core::report::share::Share;
 use baton_mysql::{dialect::instance::server::BUFFER_POOL_LOAD, local::SqlError};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::manager::Manager;
 
@@ -23,14 +23,14 @@ pub(super) async fn read(manager: &Manager, elapsed: Duration) -> Result<bool, S
 /// Follows the load until it ends, or for [`LIMIT`].
 pub(super) async fn follow(manager: &Manager) -> Infallible {
     let began = Instant::now();
-    let loaded = async {
-        while read(manager, began.elapsed()).await.unwrap_or(true) {
-            sleep(POLL).await;
+    while read(manager, began.elapsed()).await.unwrap_or(true) {
+        if began.elapsed() >= LIMIT {
+            let message =
+                "the buffer pool is not loaded after 5 minutes; the instance now serves clients, and may be slow";
+            manager.notice("WarmUpIncomplete", message.to_owned());
+            break;
         }
-    };
-    if timeout(LIMIT, loaded).await.is_err() {
-        let message = "the buffer pool is not loaded after 5 minutes; the instance now serves clients, and may be slow";
-        manager.notice("WarmUpIncomplete", message.to_owned());
+        sleep(POLL).await;
     }
     manager.update(|state| state.report.warming = None);
     pending().await

@@ -8,7 +8,7 @@ use crate::{
     core::{
         diagnose::quarantine::doubt_of_record,
         failover::recovery::{Loss, Recovery},
-        instances::{role::State, state::Instance},
+        instances::{cause::Cause, role::State, state::Instance},
     },
     v1alpha1::{MysqlFailover, mysql_cluster::AcknowledgedStatus},
 };
@@ -40,9 +40,14 @@ pub(super) fn expiry(
     let known = instance.record.revision.is_some();
     let whole = |record: &MysqlFailover| recovery_of(record).map_or(record.status.is_none(), |it| lost_nothing(&it));
     let lossless = records.iter().all(whole) && covers_fault(cluster, instance, records, now);
-    // The check of a rewind fails if the server had committed a transaction that the primary lacks.
-    let intact = instance.report.as_ref().is_none_or(|report| !report.rewind.has_failed);
-    (durable && unconfirmed && judged && known && lossless && intact).then(|| now + KEEP)
+    (durable && unconfirmed && judged && known && lossless && !may_have_failed_a_rewind(instance)).then(|| now + KEEP)
+}
+
+/// The check of a rewind fails if the server had committed a transaction that the primary lacks. Without a report, that
+/// cannot be told from another loss of the data.
+fn may_have_failed_a_rewind(instance: &Instance) -> bool {
+    let has_lost_data = matches!(instance.last_fault, Some((Cause::DataLost, _)));
+    instance.report.as_ref().map_or(has_lost_data, |report| report.rewind.has_failed)
 }
 
 fn lost_nothing(record: &Recovery) -> bool {
@@ -88,10 +93,7 @@ mod tests {
     };
     use crate::core::{
         failover::recovery::Phase,
-        instances::{
-            cause::Cause,
-            state::{Membership, Record},
-        },
+        instances::state::{Membership, Record},
         testing::record::recovery,
     };
 
@@ -149,5 +151,7 @@ mod tests {
         assert!(covers(&[record(3, 890), record(2, 500)]));
         assert!(!covers(&[record(3, 890), record(1, 500)]));
         assert!(!covers(&[]));
+        assert!(!may_have_failed_a_rewind(&instance));
+        assert!(may_have_failed_a_rewind(&Instance { last_fault: Some((Cause::DataLost, 0)), ..instance }));
     }
 }

@@ -20,6 +20,7 @@ use crate::{
             state::Instance,
         },
         model::policy::{Mode, OldPrimary},
+        report::reason::Reason,
     },
     k8s::deadline::call,
     v1alpha1::{MysqlFailover, mysql_cluster::instances::names::ANNOTATION_REWOUND},
@@ -97,7 +98,12 @@ fn failover(executor: &Executor<'_>, view: &EngineView) -> Failover {
 }
 
 fn is_in_cooldown(executor: &Executor<'_>) -> bool {
-    executor.cluster.status.conditions.iter().any(|it| it.type_ == "FailoverReady" && it.reason == "Blocked")
+    executor
+        .cluster
+        .status
+        .conditions
+        .iter()
+        .any(|it| it.type_ == "FailoverReady" && it.reason == Reason::Blocked.name())
 }
 
 async fn record(executor: &Executor<'_>, done: &Rewound) -> Result<(), Failure> {

@@ -11,13 +11,19 @@ use baton::{
     jobs::export::Manifest,
     mysql::binlog::transactions::{FileReader, Piece},
     on_series,
-    testing::{process::Signal, series::Series, wait::until},
+    testing::{
+        process::{Process, Signal, run},
+        series::Series,
+        wait::until,
+    },
 };
 use mysql_async::prelude::Queryable;
 use tokio::task::JoinHandle;
 
 use super::{
-    PASSWORD, generated,
+    PASSWORD,
+    disk::Disk,
+    generated,
     pod::{Authority, Pod, config},
 };
 
@@ -26,7 +32,9 @@ on_series! {
     anything_else_is_kept: Mysql80 Mysql84 Mysql97;
     committed_transaction_fails_the_check: Mysql80 Mysql84 Mysql97;
     commit_by_a_killed_recovery_fails_the_check: Mysql80 Mysql84 Mysql97;
-    killed_manager_leaves_equal_data_or_none: Mysql84;
+    start_by_hand_voids_the_mark: Mysql80 Mysql84 Mysql97;
+    killed_manager_leaves_equal_data_or_none: Mysql80 Mysql84 Mysql97;
+    power_loss_leaves_equal_data_or_none: Mysql80 Mysql84 Mysql97;
     deletion_of_the_pod_costs_no_rewind: Mysql84;
 }
 
@@ -52,7 +60,10 @@ struct Primary {
 
 impl Primary {
     async fn start(series: Series) -> Self {
-        let pod = Pod::start(series, 1, &Authority::new(), &config(&[]));
+        Self::bootstrap(Pod::start(series, 1, &Authority::new(), &config(&[]))).await
+    }
+
+    async fn bootstrap(pod: Pod) -> Self {
         pod.reaches(Phase::Waiting).await;
         pod.request(BOOTSTRAP, &generated()).await;
         pod.reaches(Phase::Running).await;
@@ -174,10 +185,9 @@ async fn unconfirmed_rows_are_cut(series: Series) {
     primary.assert_rewound("killed sessions and a pending rotation", 3).await;
 
     primary.wait_in("DO 0", &CHANGES).await;
-    primary.pod.process.kill().unwrap();
+    primary.kill_container().await;
     let (file, size) = (fs::OpenOptions::new().write(true).open(primary.log_path()).unwrap(), primary.log_size());
     file.set_len(size - 40).and_then(|()| file.set_len(size + 4096)).unwrap();
-    until("the end of mysqld", async || primary.pod.login("baton", PASSWORD).await.err()).await;
     primary.pod.restart();
     primary.assert_rewound("a new manager, and a torn end", 2).await;
 }
@@ -189,6 +199,9 @@ async fn anything_else_is_kept(series: Series) {
         ("CREATE TABLE app.other (n INT)", "ALTER TABLE app.other ADD INDEX (n)"),
         ("CREATE TABLE app.csv (n INT NOT NULL) ENGINE CSV", "INSERT INTO app.csv VALUES (1)"),
         ("DO 0", "XA START 'x'; INSERT INTO app.parent VALUES (4, 0); XA END 'x'; XA COMMIT 'x' ONE PHASE"),
+        ("DO 0", "XA START 'y'; INSERT INTO app.parent VALUES (5, 0); XA END 'y'; XA PREPARE 'y'"),
+        ("DO 0", "XA ROLLBACK 'y'"),
+        ("DO 0", "CREATE USER other"),
     ] {
         primary.wait_in(before, &[CHANGES[1], statement]).await;
         primary.pod.signal_server("-KILL");
@@ -249,42 +262,117 @@ async fn commit_by_a_killed_recovery_fails_the_check(series: Series) {
     let mut mark: serde_json::Value = serde_json::from_slice(&contents[2]).unwrap();
     mark["token"] = primary.pod.read("volume/unflushed").into();
     fs::write(&files[2], mark.to_string()).unwrap();
+    fs::hard_link(primary.pod.path("volume/data/ibtmp1"), primary.pod.path("volume/primary.ibtmp")).unwrap();
     primary.pod.signal_server("-KILL");
     primary.assert_given_up("rolled back 0 of 3").await;
 }
 
-async fn killed_manager_leaves_equal_data_or_none(series: Series) {
-    for (sign, delay_ms) in
-        [("exports", 0), ("rewinding", 0), ("rewinding", 700), ("rewinding", 1500), ("data", 0), ("data", 500)]
-    {
-        let mut primary = Primary::start(series).await;
-        primary.wait_in("DO 0", &CHANGES).await;
-        primary.pod.signal_server("-KILL");
-        primary.pod.request(REWIND, &primary.verdict(Some(primary.crash_id().await))).await;
-        for name in (sign == "data").then_some("rewinding").into_iter().chain([sign]) {
-            let appears = async {
-                while !primary.pod.path("volume").join(name).exists() {
-                    tokio::task::yield_now().await;
-                }
-            };
-            tokio::time::timeout(Duration::from_secs(120), appears).await.unwrap();
+/// The server is killed as soon as its crash recovery has committed the waiting transactions.
+async fn start_by_hand_voids_the_mark(series: Series) {
+    let mut primary = Primary::start(series).await;
+    primary.wait_in("DO 0", &CHANGES).await;
+    primary.kill_container().await;
+    let (pod, log) = (&primary.pod, primary.pod.path("by-hand.log"));
+    let arguments = [format!("--defaults-file={}", pod.path("run/my.cnf").display()), "--log-error-verbosity=3".into()];
+    let mut server = Process::start(&pod.path("mysqld").to_string_lossy(), &arguments, &log).unwrap();
+    spin(|| pod.read("by-hand.log").contains("Crash recovery finished in InnoDB")).await;
+    server.kill().unwrap();
+    let lines = pod.read("by-hand.log");
+    let (before, _) = lines.split_once("Starting XA crash recovery").unwrap();
+    assert!(before.contains("Creating shared tablespace for temporary tables"), "{lines}");
+    primary.pod.restart();
+    let report = primary.pod.reaches(Phase::Running).await;
+    assert!(report.rewind.done.is_none() && !report.notices.iter().any(|it| it.message.contains("has not responded")));
+    assert_ne!(primary.pod.sql("SELECT @@gtid_executed").await, primary.confirmed.1);
+}
+
+/// The steps of a rewind: a file whose appearance or removal shows each, and a further delay in milliseconds.
+const STEPS: [(&str, bool, u64); 8] = [
+    ("exports", true, 0),
+    ("primary.json", false, 0),
+    ("rewinding", true, 0),
+    ("rewinding", true, 700),
+    ("rewinding", true, 1500),
+    ("rewinding/auto.cnf", false, 0),
+    ("data", true, 0),
+    ("data", true, 500),
+];
+
+/// Waits without a pause, because a step can end within a millisecond.
+async fn spin(condition: impl Fn() -> bool) {
+    let met = async {
+        while !condition() {
+            tokio::task::yield_now().await;
         }
+    };
+    tokio::time::timeout(Duration::from_secs(120), met).await.unwrap();
+}
+
+impl Primary {
+    async fn kill_container(&mut self) {
+        self.pod.process.kill().unwrap();
+        let file = format!("{}/my.cnf|{0}/rewind.cnf", self.pod.path("run").display());
+        until("the end of mysqld", async || run("pgrep", &["-f", &file]).err()).await;
+    }
+
+    /// Orders a rewind, and freezes the manager at one of the [`STEPS`].
+    async fn rewind_until(&mut self, (name, exists, delay_ms): (&str, bool, u64)) {
+        self.wait_in("DO 0", &CHANGES).await;
+        self.pod.signal_server("-KILL");
+        let (verdict, volume) = (self.verdict(Some(self.crash_id().await)), self.pod.path("volume"));
+        self.pod.request(REWIND, &verdict).await;
+        if ["data", "rewinding/auto.cnf"].contains(&name) {
+            spin(|| !volume.join("data").exists()).await;
+        }
+        spin(|| volume.join(name).exists() == exists).await;
         tokio::time::sleep(Duration::from_millis(delay_ms)).await;
-        primary.pod.process.kill().unwrap();
-        primary.pod.restart();
+        self.pod.process.signal(Signal::Stop).unwrap();
+    }
+
+    async fn assert_equal_data_or_none(&mut self, step: (&str, bool, u64)) {
+        self.pod.restart();
         let settled = |it: &Report| it.rewind.crash.is_some() || !it.has_data || it.phase == Phase::Running;
-        let mut report = primary.pod.reports("the next start", settled).await;
+        let mut report = self.pod.reports("the next start", settled).await;
         if report.rewind.crash.is_some() {
-            report = primary.rewind().await;
+            report = self.rewind().await;
         }
-        let state = if report.has_data { Some(primary.pod.sql(STATE).await) } else { None };
-        println!("killed {delay_ms} ms after {sign} appeared: {state:?}");
-        // Only a server that is killed between the removal of its mark and the cut has all transactions, and their GTIDs.
-        let is_uncut = |state: &String| !state.starts_with(&format!("{} ", primary.confirmed.1));
-        assert!(
-            state
-                .map_or(report.rewind.has_failed, |it| it == primary.confirmed.0 || sign == "exports" && is_uncut(&it))
-        );
+        let state = if report.has_data { Some(self.pod.sql(STATE).await) } else { None };
+        println!("interrupted at {step:?}: {state:?}");
+        // A server that is interrupted between the removal of its mark and the cut has all transactions, and their GTIDs.
+        let is_uncut = |state: &String| !state.starts_with(&format!("{} ", self.confirmed.1));
+        let is_early = STEPS[..3].contains(&step);
+        let has_export = self.pod.path("volume/exports/shop-1-rewind.json").exists();
+        match state {
+            Some(state) if is_uncut(&state) => assert!(is_early),
+            Some(state) => assert_eq!((state, has_export), (self.confirmed.0.clone(), true)),
+            None => assert!(report.rewind.has_failed && has_export),
+        }
+    }
+}
+
+async fn killed_manager_leaves_equal_data_or_none(series: Series) {
+    for step in STEPS {
+        let mut primary = Primary::start(series).await;
+        primary.rewind_until(step).await;
+        primary.kill_container().await;
+        primary.assert_equal_data_or_none(step).await;
+    }
+}
+
+async fn power_loss_leaves_equal_data_or_none(series: Series) {
+    for step in STEPS {
+        let mut pod = Pod::start(series, 1, &Authority::new(), &config(&[]));
+        pod.reaches(Phase::Waiting).await;
+        pod.process.kill().unwrap();
+        let disk = Disk::mount(&pod.path("volume"));
+        pod.restart();
+        let mut primary = Primary::bootstrap(pod).await;
+        primary.rewind_until(step).await;
+        disk.cut_power();
+        primary.kill_container().await;
+        disk.restore_power().await;
+        primary.assert_equal_data_or_none(step).await;
+        drop(disk);
     }
 }
 

@@ -79,7 +79,8 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     // Actions on outside feeds (replication from outside the cluster) and on scheduled events go first. They back off
     // by themselves, and a feed can keep an old primary from rejoining.
     let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
-    moves.retain(|planned| !due.iter().any(|other| other.server == planned.server && other.action == Action::Fence));
+    let fences = |other: &&PlannedAction| matches!(other.action, Action::Fence | Action::GoOffline);
+    moves.retain(|planned| !due.iter().filter(fences).any(|other| other.server == planned.server));
     moves.extend(due);
     // These come last and are not limited to one per server, because the engine drops those that have already run.
     moves.extend(adoptions(snapshot, policy, last));

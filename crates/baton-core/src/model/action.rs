@@ -215,6 +215,10 @@ pub enum Action {
         /// The server's executed set when the applier stopped. Nothing is skipped if the set has changed.
         executed: GtidSet,
     },
+    /// Take only the first step of [`Self::Fence`]: enable `offline_mode`, and kill the client sessions that it spares.
+    /// Commits that wait for an ACK stay uncommitted.
+    #[doc(hidden)]
+    GoOffline,
 }
 
 impl Action {
@@ -271,6 +275,7 @@ impl Action {
             Self::RestoreBinlogSync => "RestoreBinlogSync",
             Self::AdoptOwnTransactions { .. } => "AdoptOwnTransactions",
             Self::SkipOwnDuplicate { .. } => "SkipOwnDuplicate",
+            Self::GoOffline => "GoOffline",
         }
     }
 }

@@ -25,6 +25,8 @@ const ACTION_RETRY_MS: u64 = 2000;
 const RESTART_MS: u64 = 30_000;
 /// Time for which a server is fenced instead, after its writes could not be blocked, in milliseconds.
 const BLOCK_RETRY_MS: u64 = 60_000;
+/// Time after which the clients of an offline server are killed again, in milliseconds. Administrators can reconnect.
+const OFFLINE_MS: u64 = 1000;
 /// Minimum time between two source tests on one server, in milliseconds.
 const SOURCE_TEST_MS: u64 = 5000;
 /// Backoff after stopping a source test, in milliseconds. `CHANGE REPLICATION SOURCE` would block until it has stopped.
@@ -104,6 +106,7 @@ impl Backoff {
         let repeat_ms = match action {
             Action::RestartReceiver => (RESTART_MS, 0),
             Action::BlockWrites => (0, BLOCK_RETRY_MS),
+            Action::GoOffline => (OFFLINE_MS, 0),
             Action::StartSourceTest { .. } => (SOURCE_TEST_MS, SOURCE_TEST_MS),
             Action::AdoptOwnTransactions { .. } => (0, ACTION_RETRY_MS),
             Action::StartFeed { .. } | Action::ReleaseFeed { .. } => (0, WORKLOAD_MS),

@@ -233,6 +233,7 @@ impl RunningAction<'_> {
                 self.all([first, second, Statement::CloseOffline, Statement::EndClients]).await?;
                 self.stop_feed().await?;
             }
+            Action::GoOffline => self.all([Statement::Offline(true), Statement::EndClients]).await?,
             Action::BlockWrites => {
                 self.execute(Statement::BlockWrites).await?;
                 self.stop_feed().await?;

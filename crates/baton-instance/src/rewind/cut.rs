@@ -90,7 +90,7 @@ async fn cut_and_check(manager: &Manager, path: &Path, cut: &Cut, replacement: &
     files::blocking(truncate).await.map_err(|error| error.to_string())?;
     let mut server = start(manager).await.map_err(|problem| problem.message)?;
     let checked = async {
-        server.wait_for(&manager.login).await.map_err(|problem| problem.message)?;
+        server.wait_while_working(&manager.login).await.map_err(|problem| problem.message)?;
         let (executed, rolled_back) = inspect(manager).await.map_err(|error| error.message)?;
         cut.verify(replacement, &executed, rolled_back)?;
         // A clean shutdown makes the rollbacks durable.

@@ -21,14 +21,17 @@ const ROW_EVENTS: [u8; 6] = [
     kind::PARTIAL_UPDATE_ROWS,
 ];
 
-/// Checks whether the file is an unencrypted binary log that its server has not closed.
+/// Checks whether the file is a binary log that its server has not closed.
 ///
 /// # Errors
-/// The start of the file cannot be read.
+/// The start of the file cannot be read, or the file is encrypted.
 pub fn is_in_use(mut input: impl Read) -> io::Result<bool> {
     let mut start = [0; FLAGS_AT + 1];
     input.read_exact(&mut start)?;
-    Ok(start.starts_with(MAGIC) && start[FLAGS_AT] & IN_USE != 0)
+    if !start.starts_with(MAGIC) {
+        return Err(io::Error::other("its last binary log is encrypted or damaged"));
+    }
+    Ok(start[FLAGS_AT] & IN_USE != 0)
 }
 
 /// Lists the complete transactions. The file may end with an incomplete one, and with zeros after a power loss.

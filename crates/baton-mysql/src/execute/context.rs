@@ -110,6 +110,7 @@ impl ActionContext<'_> {
                 self.demote_events().await;
                 self.stop_feeds().await?;
             }
+            Action::GoOffline => self.go_offline().await?,
             Action::SetReadOnly => {
                 self.execute("making the server read-only", &promotion::read_only(version)).await?;
                 if let Some(text) = promotion::offline(version, false) {

@@ -95,10 +95,10 @@ fn new_primary<'a>(inputs: &Inputs<'a>, record: &Recovery) -> Option<&'a Observa
 mod tests {
     use super::*;
     use crate::{
-        failover::recovery::{Loss, Outcome, Phase, SWITCHOVER, StepRecord},
-        model::{action::Action, gtid::GtidSet},
+        failover::recovery::{Phase, SWITCHOVER},
+        model::gtid::GtidSet,
         testing::{
-            record::recovery,
+            record::lossless_failover,
             snapshot::{Cluster, addr},
         },
     };
@@ -112,17 +112,10 @@ mod tests {
 
     impl Case {
         fn new() -> Self {
-            let (snapshot, mut record) = (Cluster::primary_and_replicas(2).look(), recovery(7, "baton-0", &addr("r1")));
+            let (snapshot, mut record) = (Cluster::primary_and_replicas(2).look(), lossless_failover("r1", "p"));
             let uuid = snapshot.last(&addr("r1")).unwrap().identity.uuid.clone();
-            (record.phase, record.new_primary, record.old_primary_uuid) =
-                (Phase::Succeeded, Some(addr("p")), Some(uuid.clone()));
-            (record.wait_count, record.lossless, record.unknown_ackers, record.ackers) = (1, true, 0, vec![addr("p")]);
-            (record.lost, record.promoted_set) =
-                (Some(Loss::None), Some(snapshot.last(&addr("p")).unwrap().executed.clone()));
-            let step = Action::StopReceiver.name().to_owned();
-            record.steps =
-                vec![StepRecord { step, server: addr("p"), started_ms: 0, took_ms: 5, outcome: Outcome::Done }];
-            record.timings.fenced = Some(50);
+            record.old_primary_uuid = Some(uuid.clone());
+            record.promoted_set = Some(snapshot.last(&addr("p")).unwrap().executed.clone());
             Self { snapshot, record, uuid }
         }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{PlannedAction, rejoined::has_rejoined, workload::holds_feed};
 use crate::{
+    diagnose::quarantine::doubt_of_record,
     failover::{
         candidate,
         recovery::{Outcome, Phase, Recovery, StepRecord},
@@ -17,7 +18,7 @@ use crate::{
         durability::source_side_on,
         gtid::GtidSet,
         id::ServerAddr,
-        observation::{Channel, Observation, Receiver},
+        observation::{Channel, Observation, Receiver, SemiSyncSource},
         policy::{OldPrimary, Policy},
         snapshot::{ServerState, Snapshot, extra, in_order},
         version::Flavor,
@@ -27,6 +28,8 @@ use crate::{
 
 /// Maximum time that one action waits for an applier, in milliseconds.
 const DRAIN_MS: u64 = 500;
+/// Time after the return of an old primary in which its instance manager can kill it for a rewind, in milliseconds.
+const KILL_MS: u64 = 10_000;
 
 /// Returns the action that the latest failover (`record`) still requires on a server, if any.
 pub(super) fn after_failover(
@@ -44,7 +47,10 @@ pub(super) fn after_failover(
     let leave = handling == OldPrimary::Leave;
     let unsettled = !seen.settings.closed() || !seen.channels.iter().any(follows) && waits(seen);
     if holds(Rule::FenceOld) && !leave && unsettled && was_primary(snapshot, record, addr, seen, primary) {
-        return planned(Action::Fence, "the server is a former primary and is not fully fenced");
+        return match awaits_kill(snapshot, policy, record, (addr, seen)) {
+            true => planned(Action::GoOffline, "the server is a former primary, and a fence would prevent its rewind"),
+            false => planned(Action::Fence, "the server is a former primary and is not fully fenced"),
+        };
     }
     let left_out = || {
         let named = snapshot.servers.get(addr).is_some_and(|state| state.named);
@@ -89,6 +95,22 @@ pub(super) fn after_failover(
         };
     }
     late_replica(snapshot, record, (addr, seen), (primary_addr, primary), acks())
+}
+
+/// Checks whether to put off the rest of the fence, which would commit the waiting transactions (design.md, "Rewinding").
+/// Lossless semi-sync keeps the server from confirming a commit meanwhile. A server that still has clients goes offline
+/// first, because one of them could begin a commit after the probe.
+fn awaits_kill(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    record: &Recovery,
+    (addr, seen): (&ServerAddr, &Observation),
+) -> bool {
+    let back_at = snapshot.servers.get(addr).and_then(|state| state.back_at);
+    let has_just_returned = back_at.is_some_and(|back_at| seen.at.since_ms(back_at) < KILL_MS);
+    let is_lossless = seen.semi_sync.source.as_ref().is_some_and(SemiSyncSource::lossless);
+    let may_rewind = policy.instances.rewinds && *addr == record.old_primary && doubt_of_record(record).is_none();
+    may_rewind && has_just_returned && is_lossless && (seen.settings.writable() || waits(seen))
 }
 
 /// Returns the next action for a replica that still points to another server after the failover. `acks` is the

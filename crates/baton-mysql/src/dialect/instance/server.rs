@@ -39,6 +39,11 @@ pub const COMMITS_HANG: &str = "SELECT SUM(IF(VARIABLE_NAME LIKE '%sessions', VA
     VARIABLE_VALUE < @@global.rpl_semi_sync_source_wait_for_replica_count)) = 2 FROM performance_schema.global_status \
     WHERE VARIABLE_NAME IN ('Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_source_clients')";
 
+/// Selects the number of commits that wait for an ACK.
+#[doc(hidden)]
+pub const WAITING_COMMITS: &str = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
+    WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_wait_sessions'";
+
 /// Selects whether an account statement holds the ACL cache lock, which every login needs.
 pub const LOGINS_WAIT: &str = "SELECT COUNT(*) > 0 FROM performance_schema.metadata_locks \
     WHERE OBJECT_TYPE = 'ACL CACHE' AND LOCK_TYPE = 'EXCLUSIVE' AND LOCK_STATUS = 'GRANTED'";

@@ -64,6 +64,17 @@ impl ActionContext<'_> {
         self.kill_clients().await.map(drop)
     }
 
+    /// Disconnects all clients without releasing a commit (M3).
+    pub(crate) async fn go_offline(&mut self) -> Result<(), Failed> {
+        if let Some(text) = promotion::offline(self.version(), true) {
+            self.execute("SET GLOBAL offline_mode = ON", &text).await?;
+        }
+        match self.kill_clients().await {
+            Ok(_) | Err(Failed::Refused(..)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Blocks the clients that `offline_mode` exempts. They can reconnect, which matters only with semi-sync: disabling
     /// it would confirm their commits.
     async fn block_administrators(&mut self) -> Result<(), Failed> {

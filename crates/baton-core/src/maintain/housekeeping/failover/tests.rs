@@ -7,11 +7,15 @@ use crate::{
         action::Action,
         gtid::GtidSet,
         id::Epoch,
-        observation::{FailureKind, Receiver, SemiSyncSource},
+        observation::{FailureKind, Observation, Receiver, SemiSyncSource},
         policy::{OldPrimary, Policy},
+        snapshot::ServerState,
         time::Mono,
     },
-    testing::snapshot::{Cluster, addr, policy, transactions, uuid},
+    testing::{
+        record::lossless_failover,
+        snapshot::{Cluster, addr, policy, transactions, uuid},
+    },
 };
 
 #[test]
@@ -408,4 +412,42 @@ fn abandoned_candidate_rejoins_if_it_has_no_errant_transactions() {
     assert!(follows(&mut cluster, record), "a user has fixed the server");
     cluster.server("r1").observation.purged = transactions(1, 1000);
     assert!(!follows(&mut cluster, record), "the server lacks purged transactions");
+}
+
+#[test]
+fn returning_instance_only_goes_offline_while_it_can_be_rewound() {
+    type Change = fn(&mut ServerState, &mut Policy, &mut Recovery);
+    fn seen(state: &mut ServerState) -> &mut Observation {
+        state.last.as_mut().unwrap()
+    }
+    fn offline(state: &mut ServerState, waiting: u32) {
+        seen(state).settings.offline_mode = true;
+        seen(state).semi_sync.source.as_mut().unwrap().waiting = waiting;
+    }
+    let action = |change: Change| {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.semi_sync(1);
+        let source = cluster.server("p").observation.semi_sync.source.clone();
+        cluster.add("old");
+        cluster.server("old").observation.semi_sync.source = source;
+        let (mut snapshot, mut policy, mut record) = (cluster.look(), policy(), lossless_failover("old", "p"));
+        let state = snapshot.servers.get_mut(&addr("old")).unwrap();
+        (seen(state).at, state.back_at, policy.instances.rewinds) = (Mono(20_000), Some(Mono(19_000)), true);
+        change(state, &mut policy, &mut record);
+        let due = due(&snapshot, &policy, Some(&record));
+        Vec::from_iter(due.iter().filter(|it| it.server == addr("old")).map(|it| it.action.name()))
+    };
+    assert_eq!(action(|_, _, _| {}), ["GoOffline"]);
+    assert_eq!(action(|state, _, _| offline(state, 3)), ["GoOffline"]);
+    let fenced: [Change; 6] = [
+        |state, _, _| offline(state, 0),
+        |state, _, _| state.back_at = None,
+        |state, _, _| state.back_at = Some(Mono(10_000)),
+        |state, _, _| seen(state).semi_sync.source.as_mut().unwrap().active = false,
+        |_, policy, _| policy.instances.rewinds = false,
+        |_, _, record| record.lossless = false,
+    ];
+    for (index, change) in fenced.into_iter().enumerate() {
+        assert_eq!(action(change), ["Fence"], "case {index}");
+    }
 }

@@ -1,0 +1,114 @@
+//! Measures the time from the crash of a primary to three healthy instances, for a small and a large database, with a
+//! rewind and with a clone. `BATON_MB` is the large size.
+
+use std::{env, time::Instant};
+
+use baton::testing::{statistics::Sample, writers::Config};
+use serde_json::json;
+
+use super::{default_instances, remove};
+use crate::fixture::{Cluster, MYSQL_8_4};
+
+const SMALL_MB: usize = 100;
+const ROUNDS: usize = 5;
+const CLONE_ROUNDS: usize = 3;
+/// Adds about 100 MB. Two rows fit into a page.
+const ROWS: &str = "INSERT INTO app.ballast (filler) SELECT REPEAT(RANDOM_BYTES(1000), 7) \
+    FROM information_schema.COLLATIONS a, information_schema.COLLATIONS b LIMIT 12200";
+
+#[test]
+#[ignore = "a benchmark; run make bench-instances"]
+fn measure_a_rejoin() {
+    let large_mb = env::var("BATON_MB").map_or(10_000, |it| it.parse().unwrap());
+    let mut rows = Vec::new();
+    for size_mb in [SMALL_MB, large_mb] {
+        let cluster = Cluster::namespace(&format!("benchmark-{size_mb}"));
+        cluster.create(&json!({ "instances": default_instances(MYSQL_8_4) }));
+        load(&cluster, size_mb);
+        for (rewind, rounds) in [(true, ROUNDS), (false, CLONE_ROUNDS)] {
+            cluster.change(&json!({ "rewind": rewind }));
+            cluster.settle();
+            let results = Vec::from_iter((0..rounds).map(|_| crash(&cluster, rewind)));
+            let [healthy, pause] = [0, 1].map(|column| Sample::of(results.iter().map(|it| it[column])).unwrap().median);
+            rows.push(format!("| {size_mb} MB | {rewind} | {rounds} | {healthy:.1} s | {pause:.0} ms |"));
+        }
+        assert_eq!(cluster.count_rows().1, 0, "confirmed rows are lost");
+        remove(cluster);
+    }
+    println!(
+        "\n| data | `rewind` | crashes | to three healthy instances | to the next confirmed write |\n|{}",
+        " --- |".repeat(5)
+    );
+    rows.iter().for_each(|row| println!("{row}"));
+}
+
+/// Fills one instance, and clones it. Through the binary log, the data would need twice the space.
+fn load(cluster: &Cluster, size_mb: usize) {
+    cluster.settle();
+    cluster.create_account();
+    let primary = cluster.primary();
+    cluster.sql(&primary, "CREATE TABLE app.ballast (id INT AUTO_INCREMENT PRIMARY KEY, filler VARBINARY(7000))");
+    cluster.scale(1);
+    cluster.settle();
+    cluster.sql(&primary, "ALTER INSTANCE DISABLE INNODB REDO_LOG");
+    (0..size_mb / SMALL_MB).for_each(|_| drop(cluster.sql(&primary, &format!("SET sql_log_bin = 0; {ROWS}"))));
+    cluster.sql(&primary, "ALTER INSTANCE ENABLE INNODB REDO_LOG");
+    println!("   {}", cluster.on_volume(&primary, &["du", "-sh", "--si", "data/app"]));
+    cluster.scale(3);
+    cluster.settle();
+}
+
+/// Kills the primary while commits wait. Returns the seconds until the cluster is healthy, and the milliseconds until the
+/// first confirmed write.
+fn crash(cluster: &Cluster, rewinds: bool) -> [f64; 2] {
+    let light = cluster.light_load();
+    cluster.start_writers_with(Config {
+        password: light.password,
+        writers: 32,
+        rate: 10,
+        ..Config::new(light.addresses)
+    });
+    let old = cluster.primary();
+    if rewinds {
+        cluster.wait_for_mark();
+    }
+    let began = cluster.with_waiting_commits(|| cluster.signal("KILL", &old, "mysqld"));
+    cluster.writes();
+    let pause_ms = began.elapsed().as_secs_f64() * 1000.0;
+    cluster.wait_for_other_primary(&old);
+    cluster.settle();
+    let healthy_s = began.elapsed().as_secs_f64();
+    let (cut, rebuilt) = (cluster.last_cut(), cluster.status()["rebuilt"].take());
+    println!("   healthy after {healthy_s:.1} s, writes after {pause_ms:.0} ms; cut: {cut:?}; last rebuild: {rebuilt}");
+    [healthy_s, pause_ms]
+}
+
+/// Without a failover, a crashed primary must not wait for a verdict.
+#[test]
+#[ignore = "a benchmark; run make bench-instances"]
+fn measure_the_restart_of_a_single_instance() {
+    let cluster = Cluster::namespace("benchmark-single");
+    for rewind in [true, false] {
+        let mut instances = default_instances(MYSQL_8_4);
+        (instances["count"], instances["rewind"]) = (json!(1), json!(rewind));
+        cluster.create(&json!({ "instances": instances }));
+        cluster.settle();
+        if rewind {
+            cluster.create_account();
+            cluster.start_writers();
+        }
+        let restart = |_| {
+            // The manager delays the restart after a repeated crash, so each one gets a new pod.
+            let pods = cluster.pods();
+            cluster.kubectl(&["delete", "pod", "shop-1"]);
+            cluster.settle_without(&pods);
+            cluster.signal("KILL", "shop-1", "mysqld");
+            let began = Instant::now();
+            cluster.writes();
+            began.elapsed().as_secs_f64()
+        };
+        let Sample { median, .. } = Sample::of((0..ROUNDS).map(restart)).unwrap();
+        println!("\nA single instance with `rewind: {rewind}` confirms writes {median:.1} s after a crash");
+    }
+    remove(cluster);
+}
