@@ -6,7 +6,6 @@ mod warm_up;
 
 use std::{
     fs,
-    path::PathBuf,
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -28,7 +27,7 @@ use crate::{
     fixture::{
         Cluster, MYSQL_8_4, MYSQL_8_4_AGAIN, MYSQL_9_7,
         commands::{self, RUNTIME},
-        ensure, holds, items, until,
+        ensure, holds, items, manager_of, until,
     },
 };
 
@@ -218,16 +217,6 @@ fn managers_usage(cluster: &Cluster) -> String {
         memory("VmRSS:"),
         memory("RssAnon:")
     )
-}
-
-/// Returns the folder in `/proc` of the manager in the pod with this UID.
-fn manager_of(uid: &str) -> PathBuf {
-    let is_manager = |process: &PathBuf| {
-        let has = |file: &str, part: &str| fs::read_to_string(process.join(file)).is_ok_and(|it| it.contains(part));
-        has("cgroup", &format!("/pod{uid}/")) && has("cmdline", "/baton/baton\0instance\0run")
-    };
-    let mut processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
-    processes.find(is_manager).unwrap_or_else(|| panic!("no manager runs in the pod {uid}"))
 }
 
 /// Returns the sum of `utime` and `stime`, which are the 12th and 13th fields after the command's name.

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use self::commands::{attempt, run};
 pub use self::{
+    faults::manager_of,
     load::Load,
     observe::{condition, holds, items, stays, text, until},
 };

@@ -28,18 +28,17 @@ fn measure_a_rejoin() {
         for (rewind, rounds) in [(true, ROUNDS), (false, CLONE_ROUNDS)] {
             cluster.change(&json!({ "rewind": rewind }));
             cluster.settle();
-            let results = Vec::from_iter((0..rounds).map(|_| crash(&cluster, rewind)));
-            let [healthy, pause] = [0, 1].map(|column| Sample::of(results.iter().map(|it| it[column])).unwrap().median);
-            rows.push(format!("| {size_mb} MB | {rewind} | {rounds} | {healthy:.1} s | {pause:.0} ms |"));
+            let Sample { median, .. } = Sample::of((0..rounds).map(|_| crash(&cluster, rewind, true).0)).unwrap();
+            rows.push(format!("| {size_mb} MB, `rewind: {rewind}`: to three healthy instances | {median:.1} s |"));
+            if size_mb == SMALL_MB {
+                let Sample { median, .. } = Sample::of((0..ROUNDS).map(|_| crash(&cluster, rewind, false).1)).unwrap();
+                rows.push(format!("| {size_mb} MB, `rewind: {rewind}`: the writers' pause | {median:.0} ms |"));
+            }
         }
         assert_eq!(cluster.count_rows().1, 0, "confirmed rows are lost");
         remove(cluster);
     }
-    println!(
-        "\n| data | `rewind` | crashes | to three healthy instances | to the next confirmed write |\n|{}",
-        " --- |".repeat(5)
-    );
-    rows.iter().for_each(|row| println!("{row}"));
+    println!("\n| | median |\n| --- | --- |\n{}", rows.join("\n"));
 }
 
 /// Fills one instance, and clones it. Through the binary log, the data would need twice the space.
@@ -58,9 +57,9 @@ fn load(cluster: &Cluster, size_mb: usize) {
     cluster.settle();
 }
 
-/// Kills the primary while commits wait. Returns the seconds until the cluster is healthy, and the milliseconds until the
-/// first confirmed write.
-fn crash(cluster: &Cluster, rewinds: bool) -> [f64; 2] {
+/// Kills the primary under 32 writers. Returns the seconds until the cluster is healthy, and the writers' longest pause in
+/// milliseconds. With `has_tail`, the primary has unconfirmed commits, and the pause includes the time for arranging that.
+fn crash(cluster: &Cluster, rewinds: bool, has_tail: bool) -> (f64, f64) {
     let light = cluster.light_load();
     cluster.start_writers_with(Config {
         password: light.password,
@@ -68,19 +67,25 @@ fn crash(cluster: &Cluster, rewinds: bool) -> [f64; 2] {
         rate: 10,
         ..Config::new(light.addresses)
     });
-    let old = cluster.primary();
     if rewinds {
         cluster.wait_for_mark();
     }
-    let began = cluster.with_waiting_commits(|| cluster.signal("KILL", &old, "mysqld"));
-    cluster.writes();
-    let pause_ms = began.elapsed().as_secs_f64() * 1000.0;
+    let (old, since_us) = (cluster.primary(), cluster.history().attempts.last().unwrap().end_us);
+    let kill = || cluster.signal("KILL", &old, "mysqld");
+    if has_tail {
+        cluster.with_waiting_commits(kill);
+    } else {
+        kill();
+    }
+    let began = Instant::now();
     cluster.wait_for_other_primary(&old);
+    let pause_ms = cluster.history().longest_pause_ms(since_us).unwrap();
     cluster.settle();
-    let healthy_s = began.elapsed().as_secs_f64();
-    let (cut, rebuilt) = (cluster.last_cut(), cluster.status()["rebuilt"].take());
-    println!("   healthy after {healthy_s:.1} s, writes after {pause_ms:.0} ms; cut: {cut:?}; last rebuild: {rebuilt}");
-    [healthy_s, pause_ms]
+    let (healthy_s, cut, rebuilt) =
+        (began.elapsed().as_secs_f64(), cluster.last_cut(), cluster.status()["rebuilt"].take());
+    println!("   healthy after {healthy_s:.1} s, pause {pause_ms:.0} ms; cut: {cut:?}; last rebuild: {rebuilt}");
+    assert!(!has_tail || cut.is_some() == rewinds, "the crash has not had the effect that is measured");
+    (healthy_s, pause_ms)
 }
 
 /// Without a failover, a crashed primary must not wait for a verdict.

@@ -312,7 +312,8 @@ impl Primary {
     async fn kill_container(&mut self) {
         self.pod.process.kill().unwrap();
         let file = format!("{}/my.cnf|{0}/rewind.cnf", self.pod.path("run").display());
-        until("the end of mysqld", async || run("pgrep", &["-f", &file]).err()).await;
+        // A server that was started a moment ago does not die with its parent yet.
+        until("the end of mysqld", async || run("pkill", &["-KILL", "-f", &file]).err()).await;
     }
 
     /// Orders a rewind, and freezes the manager at one of the [`STEPS`].
@@ -320,12 +321,16 @@ impl Primary {
         self.wait_in("DO 0", &CHANGES).await;
         self.pod.signal_server("-KILL");
         let (verdict, volume) = (self.verdict(Some(self.crash_id().await)), self.pod.path("volume"));
-        self.pod.request(REWIND, &verdict).await;
+        // The first steps can be over before the response arrives.
+        let request = self.pod.client.post(Pod::url(REWIND)).body(serde_json::to_vec(&verdict).unwrap()).send();
+        tokio::spawn(request);
         if ["data", "rewinding/auto.cnf"].contains(&name) {
             spin(|| !volume.join("data").exists()).await;
         }
         spin(|| volume.join(name).exists() == exists).await;
-        tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        if delay_ms > 0 {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+        }
         self.pod.process.signal(Signal::Stop).unwrap();
     }
 

@@ -121,7 +121,12 @@ fn kind(schema: &Value, path: &str) -> String {
         "" => ("number or text".to_owned(), None),
         number => (number.to_owned(), limits(schema, "imum", "")),
     };
-    let pattern = schema["pattern"].as_str().map(|pattern| format!("matches `{}`", pattern.replace('|', "\\|")));
+    // A pattern can begin with words that no text matches, as the API server's error message.
+    let describe = |pattern: &str| match pattern.split_once("^|") {
+        Some((words, _)) => words.to_owned(),
+        None => format!("matches `{}`", pattern.replace('|', "\\|")),
+    };
+    let pattern = schema["pattern"].as_str().map(describe);
     [Some(word), limits, pattern].into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 

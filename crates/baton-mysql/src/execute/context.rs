@@ -10,7 +10,7 @@ use crate::{
     dialect::{
         SemiSyncNaming, binlog_sync,
         change::{self, Threads},
-        errant, promotion,
+        errant,
     },
     error::SessionError,
     options::Options,
@@ -111,12 +111,7 @@ impl ActionContext<'_> {
                 self.stop_feeds().await?;
             }
             Action::GoOffline => self.go_offline().await?,
-            Action::SetReadOnly => {
-                self.execute("making the server read-only", &promotion::read_only(version)).await?;
-                if let Some(text) = promotion::offline(version, false) {
-                    self.execute("SET GLOBAL offline_mode = OFF", &text).await?;
-                }
-            }
+            Action::SetReadOnly => self.set_read_only().await?,
             Action::BlockWrites => self.block_writes().await?,
             Action::SemiSyncSource { on, wait_count } => self.semi_sync_source(*on, *wait_count).await?,
             Action::LosslessSemiSync { acks, on } => self.lossless_semi_sync(*acks, *on).await?,

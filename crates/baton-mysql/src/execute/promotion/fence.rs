@@ -75,6 +75,15 @@ impl ActionContext<'_> {
         }
     }
 
+    /// Makes the server read-only, and then lets clients in again.
+    pub(crate) async fn set_read_only(&mut self) -> Result<(), Failed> {
+        self.execute("making the server read-only", &promotion::read_only(self.version())).await?;
+        if let Some(text) = promotion::offline(self.version(), false) {
+            self.execute("SET GLOBAL offline_mode = OFF", &text).await?;
+        }
+        Ok(())
+    }
+
     /// Blocks the clients that `offline_mode` exempts. They can reconnect, which matters only with semi-sync: disabling
     /// it would confirm their commits.
     async fn block_administrators(&mut self) -> Result<(), Failed> {
