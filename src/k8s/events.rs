@@ -3,10 +3,10 @@
 //! A separate task sends them from a bounded queue, so publishing never delays the caller. If the API server is slow
 //! and the queue is full, new Events are dropped.
 //!
-//! Events that differ only in their note are aggregated into one. An Event on a cluster therefore names its
-//! `MysqlFailover` as the related object, which keeps the Events of different recoveries apart.
+//! Equal Events are aggregated into one. An Event on a cluster names its `MysqlFailover` as the related object, which
+//! keeps the Events of different recoveries apart.
 
-use std::{fmt, future::Future, time::Duration};
+use std::{collections::BTreeMap, fmt, future::Future, time::Duration};
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
@@ -24,6 +24,8 @@ use crate::{
 
 /// Capacity of the queue of unsent Events.
 const QUEUE: usize = 1024;
+/// Number of different notes after which the aggregation starts again.
+const NOTES_MAX: usize = 256;
 /// Delay before a batch of Events is sent, so that Events do not compete with the API calls of a running failover.
 const BATCH_DELAY: Duration = Duration::from_millis(500);
 /// Longest reason, action or reporting instance that the API server accepts, in bytes.
@@ -61,12 +63,19 @@ impl Events {
         let (queue, mut waiting) = mpsc::channel::<(Event, ObjectReference)>(QUEUE);
         let instance = super::conditions::cut(instance, FIELD_LEN_MAX).to_owned();
         let reporter = Reporter { controller: GROUP.to_owned(), instance: Some(instance) };
-        let recorder = Recorder::new(client.clone(), reporter);
+        // A recorder aggregates Events with different notes, and keeps the first, which may name another server.
+        let (client, mut recorders) = (client.clone(), BTreeMap::new());
         let work = async move {
             while let Some(first) = waiting.recv().await {
                 sleep(BATCH_DELAY).await;
                 let mut next = Some(first);
                 while let Some((event, regarding)) = next {
+                    if recorders.len() >= NOTES_MAX {
+                        recorders.clear();
+                    }
+                    let recorder = recorders
+                        .entry(event.note.clone())
+                        .or_insert_with(|| Recorder::new(client.clone(), reporter.clone()));
                     if let Err(error) = call("publish an Event", recorder.publish(&event, &regarding)).await {
                         tracing::debug!(reason = event.reason, %error, "failed to publish an Event");
                     }
@@ -155,6 +164,19 @@ mod tests {
         work.await;
         let written = server.writes();
         assert_ne!(written[0].name, written[1].name);
+    }
+
+    #[tokio::test]
+    async fn only_events_with_the_same_note_are_aggregated() {
+        let server = ApiServer::new();
+        let (events, work) = Events::new(&server.client(), "baton-0");
+        for note in ["shop-1 is full", "shop-2 is full", "shop-1 is full"] {
+            events.cluster(&key(), "uid", &KubernetesEvent { note: note.to_owned(), ..event("VolumeFull") });
+        }
+        drop(events);
+        work.await;
+        let written = server.writes();
+        assert!(written[0].name != written[1].name && written[0].name == written[2].name, "{written:?}");
     }
 
     #[tokio::test]

@@ -25,7 +25,7 @@ fn purges_and_backups_go_on_during_a_throttled_clone() {
     cluster.case("the primary's volume is nearly full, so the binary logs from before the clone are purged");
     let oldest_log = || cluster.sql(&primary, "SHOW BINARY LOGS").split('\t').next().unwrap().to_owned();
     let oldest = oldest_log();
-    fill(&cluster, &primary, 92);
+    fill(&cluster, &primary, 96);
     until("the purge", || ensure(oldest_log() != oldest, format!("{oldest} exists")));
     is_cloning();
 

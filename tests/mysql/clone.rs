@@ -393,3 +393,14 @@ async fn donor_of_another_clone_is_not_chosen() {
     assert!(plan.donor == *new.addr() && plan.note.contains("donor of a backup"), "{plan:?} for {}", old.addr());
     assert!(!copying.is_finished(), "{:?}", copying.await);
 }
+
+#[tokio::test]
+async fn server_with_a_prepared_xa_transaction_is_not_overwritten() {
+    let mut topology = diverged(&["--innodb-flush-log-at-trx-commit=1", "--sync-binlog=1"]).await;
+    let old = &mut topology.servers[0];
+    old.query("XA START 'x'; INSERT INTO app.t VALUES (200); XA END 'x'; XA PREPARE 'x'").await.unwrap();
+    old.crash().unwrap();
+    old.restart().await.unwrap();
+    let refusal = planned(&topology, "baton").await.unwrap_err();
+    assert!(matches!(&refusal, Refusal::Unfit(why) if why.contains("prepared XA")), "{refusal:?}");
+}

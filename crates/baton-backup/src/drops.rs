@@ -55,7 +55,7 @@ pub async fn last(repository: &Repository, database: &str, table: Option<&str>) 
     let name = table.map_or_else(|| database.to_owned(), |table| format!("{database}.{table}"));
     let (query, mut found) = (Query { wanted: Wanted::Drops(Some(name.clone())), since: None, until: None }, None);
     let fits = |(default, text): &(String, String)| {
-        table.is_some() || statement::affected(default, text).iter().any(|it| it.is_database(database))
+        statement::affected(default, text).iter().any(|it| it.includes(database, table))
     };
     let take = |hit: search::Hit| {
         let statement = hit.changes.statements.into_iter().filter(|_| !hit.void).find(fits);

@@ -15,18 +15,21 @@ impl Affected {
         Self { database: database.to_owned(), table: Some(table.to_owned()) }
     }
 
-    pub(crate) fn is_database(&self, name: &str) -> bool {
-        self.table.is_none() && self.database.to_lowercase() == name.to_lowercase()
+    /// Checks whether the statement has emptied this table, or with `None` dropped the whole database.
+    pub(crate) fn includes(&self, database: &str, table: Option<&str>) -> bool {
+        let is_table = |own: &String| table.is_some_and(|table| own.to_lowercase() == table.to_lowercase());
+        self.database.to_lowercase() == database.to_lowercase() && self.table.as_ref().is_none_or(is_table)
     }
 
-    /// Checks whether the statement can have affected `name`, which is `DATABASE.TABLE`, a table or a database.
+    /// Checks whether the statement can have affected `name`, which is `DATABASE.TABLE`, a table or a database. Each part
+    /// can have dots itself, and backquotes.
     pub(crate) fn matches(&self, name: &str) -> bool {
-        let same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
-        let is_table = |wanted: &str| self.table.as_ref().is_none_or(|table| same(table, wanted));
-        match name.split_once('.') {
-            Some((database, table)) => same(&self.database, database) && is_table(table),
-            None => same(&self.database, name) || is_table(name),
-        }
+        let name = name.replace('`', "");
+        let mut splits = name.match_indices('.').filter_map(|(at, _)| Some((name.get(..at)?, name.get(at + 1..)?)));
+        let is_own = |own: &String| own.to_lowercase() == name.to_lowercase();
+        splits.any(|(database, table)| self.includes(database, Some(table)))
+            || is_own(&self.database)
+            || self.table.as_ref().map_or(!name.contains('.'), is_own)
     }
 }
 
@@ -287,5 +290,7 @@ mod tests {
         assert!(matches("DROP DATABASE shop", "Shop.orders") && !matches("DROP DATABASE shop", "app.orders"));
         assert!(["orders", "app", "app.ORDERS"].iter().all(|name| matches("TRUNCATE orders", name)));
         assert!(!["items", "shop.orders"].iter().any(|name| matches("TRUNCATE orders", name)));
+        assert!(["a.b", "a.b.c", "`a.b`.c"].iter().all(|name| matches("DROP DATABASE `a.b`", name)));
+        assert!(matches("DROP TABLE `a.b`.`c.d`", "a.b.c.d") && !matches("DROP TABLE `a.b`.c", "a.c"));
     }
 }

@@ -29,6 +29,8 @@ use super::{
 };
 
 const POLL: Duration = Duration::from_secs(1);
+/// The variable that limits a clone on its recipient, which is the scratch server.
+const RATE: &str = "clone_max_data_bandwidth";
 /// Time without progress after which the clone is aborted if the donor does not respond. MySQL would keep waiting.
 const DONOR_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time without progress after which the clone is aborted in any case.
@@ -77,8 +79,9 @@ pub(super) async fn run(
     };
     let copied = async {
         let (mut sql, mut monitor) = (scratch.connect().await?, scratch.connect().await?);
-        if limits.rate_mib > 0 {
-            sql.execute(&variables::set("clone_max_data_bandwidth", &limits.rate_mib.to_string())).await?;
+        let configured = manager.effective_config().get(RATE).and_then(|rate| rate.parse().ok());
+        if let Some(rate_mib) = Some(limits.rate_mib).filter(|rate| *rate > 0).or(configured) {
+            sql.execute(&variables::set(RATE, &rate_mib.to_string())).await?;
         }
         if limits.balanced {
             sql.execute(&variables::set("clone_max_concurrency", "1")).await?;

@@ -1,16 +1,21 @@
 //! Reports that a started server still loads its buffer pool. The operator gives it no reads meanwhile, and a rolling
 //! update waits for it. A failover does not.
 
-use std::{convert::Infallible, future::pending, time::Duration};
+use std::{convert::Infallible, time::Duration};
 
 use baton_core::report::share::Share;
-use baton_mysql::{dialect::instance::server::BUFFER_POOL_LOAD, local::SqlError};
+use baton_mysql::{
+    dialect::instance::server::{BUFFER_POOL_LOAD, DUMP_BUFFER_POOL},
+    local::SqlError,
+};
 use tokio::time::{Instant, sleep};
 
 use super::manager::Manager;
 
 /// Time after which the server counts as warm. InnoDB goes on loading.
 const LIMIT: Duration = Duration::from_secs(300);
+const FIRST_DUMP: Duration = Duration::from_secs(60);
+const DUMP_INTERVAL: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(200);
 
 /// Updates the report, `elapsed` after the start. Returns whether the load is running.
@@ -20,7 +25,7 @@ pub(super) async fn read(manager: &Manager, elapsed: Duration) -> Result<bool, S
     Ok(share.is_some())
 }
 
-/// Follows the load until it ends, or for [`LIMIT`].
+/// Follows the load until it ends, or for [`LIMIT`]. Then keeps the list of pages for the next start current.
 pub(super) async fn follow(manager: &Manager) -> Infallible {
     let began = Instant::now();
     while read(manager, began.elapsed()).await.unwrap_or(true) {
@@ -33,7 +38,14 @@ pub(super) async fn follow(manager: &Manager) -> Infallible {
         sleep(POLL).await;
     }
     manager.update(|state| state.report.warming = None);
-    pending().await
+    // InnoDB saves the list only at a shutdown, so a crashed server would have an old one or none.
+    sleep(FIRST_DUMP).await;
+    loop {
+        if let Err(error) = manager.query(DUMP_BUFFER_POOL).await {
+            tracing::debug!(%error, "failed to save the list of the buffer pool's pages");
+        }
+        sleep(DUMP_INTERVAL).await;
+    }
 }
 
 /// Parses `Innodb_buffer_pool_load_status`. Returns `None` unless a load is running.

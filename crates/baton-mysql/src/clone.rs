@@ -120,6 +120,7 @@ impl Cloner {
             set_only_by_baton: is_true(&plugin, "own"),
             blocks_ddl: is_true(&plugin, "blocks"),
             is_donor: is_true(&plugin, "donor"),
+            has_prepared_xa: is_true(&plugin, "prepared"),
             binlog_filtered: ["Binlog_Do_DB", "Binlog_Ignore_DB"]
                 .into_iter()
                 .any(|name| text(&binlog, name).is_none_or(|found| !found.is_empty())),

@@ -71,7 +71,9 @@ async fn table_and_database_come_back_exactly_and_overwrite_nothing() {
 
     let message = lab.brings_back(&flag("shop", table, "old", Some(Target::Time(before)))).await.unwrap();
     assert!(
-        ["old.orders with 2 rows", "trigger shop.noted", ": buyer"].iter().all(|it| message.contains(it)),
+        ["old.orders with 2 rows", "trigger shop.noted", ": buyer of orders (customer) REFERENCES shop.customers (id)"]
+            .iter()
+            .all(|it| message.contains(it)),
         "{message}"
     );
     assert_eq!([lab.orders("old").await, lab.orders("shop").await], [orders, updated.clone()]);
@@ -128,5 +130,21 @@ async fn documented_rights_suffice_and_a_missing_trigger_fails_the_restore() {
     assert!(message.contains("old.orders with 2 rows"), "{message}");
     let error = lab.brings_back(&flag("shop", Some("orders"), "shop", None)).await.unwrap_err();
     assert!(error.starts_with("the tables are in place, but") && error.contains("shop.noted"), "{error}");
+    assert!(!error.contains("the source"), "{error}");
     assert_eq!(lab.orders("shop").await, lab.orders("old").await);
+}
+
+#[tokio::test]
+async fn large_row_comes_back_to_a_database_with_a_dot() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    let archiver = lab.protect().await;
+    let table = "CREATE DATABASE `a.b`; CREATE TABLE `a.b`.t (id INT PRIMARY KEY, data LONGBLOB, note LONGTEXT); \
+        INSERT INTO `a.b`.t VALUES (1, 'x', ''), (2, REPEAT(RANDOM_BYTES(1000), 6000), REPEAT(_utf8mb4 X'F09F988061', 300000))";
+    let content = "SELECT GROUP_CONCAT(SHA2(data, 256), SHA2(note, 256) ORDER BY id) FROM `a.b`.t";
+    lab.slow_query(table).await;
+    let before = lab.primary().value(content).await.unwrap();
+    lab.primary().query("DROP DATABASE `a.b`; SET GLOBAL max_allowed_packet = 8388608").await.unwrap();
+    archiver.catches_up(&lab).await;
+    lab.brings_back(&flag("a.b", None, "a.b", None)).await.unwrap();
+    assert_eq!(lab.primary().value(content).await.unwrap(), before);
 }

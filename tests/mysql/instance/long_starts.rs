@@ -7,6 +7,7 @@ use baton::{
     on_series,
     testing::{process::run, series::Series, wait::until},
 };
+use mysql_async::prelude::Queryable;
 
 use super::{
     clone_of, generated,
@@ -15,7 +16,9 @@ use super::{
 
 on_series! {
     replica_is_ready_only_after_loading_its_buffer_pool: Mysql80 Mysql84 Mysql97;
+    crashed_server_loads_the_pages_that_it_had: Mysql80 Mysql84 Mysql97;
     failure_is_no_longer_reported_while_the_next_start_takes_long: Mysql84;
+    configured_bandwidth_limits_the_clone: Mysql84;
 }
 
 async fn first_server(series: Series, authority: &Authority) -> Pod {
@@ -66,4 +69,33 @@ async fn failure_is_no_longer_reported_while_the_next_start_takes_long(series: S
         .await;
     fs::write(go, "").unwrap();
     pod.reaches(Phase::Running).await;
+}
+
+async fn crashed_server_loads_the_pages_that_it_had(series: Series) {
+    let pod = first_server(series, &Authority::new()).await;
+    let rows = "INSERT INTO app.t SELECT REPEAT('x', 7000) FROM information_schema.COLLATIONS LIMIT 200";
+    pod.sql(&format!("SET GLOBAL read_only = OFF; CREATE DATABASE app; CREATE TABLE app.t (a TEXT); {rows}")).await;
+    let space = pod.sql("SELECT SPACE FROM information_schema.INNODB_TABLES WHERE NAME = 'app/t'").await;
+    let saved =
+        || pod.read("volume/data/ib_buffer_pool").lines().filter(|it| it.starts_with(&format!("{space},"))).count();
+    until("the list of pages", async || {
+        (pod.path("volume/data/ib_buffer_pool").exists() && saved() >= 100).then_some(())
+    })
+    .await;
+    pod.restarts_server(async || pod.signal_server("-KILL")).await;
+    pod.reports("the end of the load", |report| report.warming.is_none()).await;
+    let pages =
+        pod.sql(&format!("SELECT COUNT(*) FROM information_schema.INNODB_BUFFER_PAGE WHERE SPACE = {space}")).await;
+    assert!(pages.parse::<u32>().unwrap() >= 100, "{pages}");
+}
+
+async fn configured_bandwidth_limits_the_clone(series: Series) {
+    let authority = Authority::new();
+    let recipient = Pod::start(series, 2, &authority, &config(&[("clone_max_data_bandwidth", "1")]));
+    let donor = first_server(series, &authority).await;
+    recipient.reaches(Phase::Waiting).await;
+    recipient.request(CLONE, &clone_of(&donor, &authority)).await;
+    until("the first file", async || recipient.path("volume/clone").exists().then_some(())).await;
+    let rate = recipient.root("scratch.sock").await.query_first("SELECT @@clone_max_data_bandwidth").await.unwrap();
+    assert_eq!(rate, Some(1));
 }

@@ -38,7 +38,7 @@ use crate::{
         gtid::{GtidSet, SetOrder},
         id::ServerAddr,
         observation::{Channel, GtidMode, Observation},
-        policy::{DataLoss, Policy, PromotionRule, ServerFacts},
+        policy::{DataLoss, InstanceRole, Policy, PromotionRule, ServerFacts},
         query::parse_rule,
         snapshot::contact::no_connection,
         version::Flavor,
@@ -177,7 +177,10 @@ pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Promot
     let from_spec = facts.promotion.or_else(matching);
     let registered =
         policy.promotion.registered.get(addr).copied().filter(|_| from_spec != Some(PromotionRule::MustNot));
-    registered.or(from_spec).or_else(from_query).unwrap_or(PromotionRule::Neutral)
+    // An instance with this role and without a rule is loading its buffer pool.
+    let is_cold = policy.servers.get(addr).is_some_and(|it| it.instance == Some(InstanceRole::JoiningOrLeaving));
+    let default = if is_cold { PromotionRule::PreferNot } else { PromotionRule::Neutral };
+    registered.or(from_spec).or_else(from_query).unwrap_or(default)
 }
 
 /// Selects the server to promote and gives every replica a verdict.

@@ -125,6 +125,9 @@ pub struct Facts {
     /// Whether the server is the donor of another clone, such as a backup. MySQL serves one at a time.
     #[doc(hidden)]
     pub is_donor: bool,
+    /// Whether the server has an XA transaction that is prepared, and belongs to no session.
+    #[doc(hidden)]
+    pub has_prepared_xa: bool,
     /// Settings that must be equal on the donor and the recipient, by name.
     pub alike: BTreeMap<String, String>,
     /// Global privileges of Baton's account.
@@ -229,6 +232,13 @@ pub fn plan(inputs: &DecisionInputs<'_>) -> Result<Plan, Refusal> {
     if inputs.verify && !recipient.facts.checks_certificates {
         return Err(Refusal::Unfit(format!(
             "spec.tls requires verifying the donor's certificate, but {} has no CA; set ssl_ca on it",
+            entry.server
+        )));
+    }
+    if recipient.facts.has_prepared_xa {
+        return Err(Refusal::Unfit(format!(
+            "{} has prepared XA transactions, whose locks would keep CLONE from dropping its tables; it needs new data \
+             in an empty data directory",
             entry.server
         )));
     }

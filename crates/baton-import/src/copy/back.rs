@@ -159,7 +159,7 @@ async fn drop_foreign_keys(local: &mut Connection) -> Result<Option<String>> {
     let keys = local.rows(STAGE, &back::outside_keys()).await?;
     let statements = keys.iter().map(|key| back::drop_foreign_key(&key.text(0), &key.text(1)));
     local.batch(STAGE, &Vec::from_iter(statements)).await?;
-    let names = list(keys.iter().map(|key| key.text(1)));
+    let names = list(keys.iter().map(|key| format!("{} of {} {}", key.text(1), key.text(0), key.text(2))));
     Ok((!keys.is_empty()).then(|| format!("left out the foreign keys to other tables: {names}")))
 }
 
@@ -212,7 +212,7 @@ impl Staged {
         loop {
             let (count, mut errors) = (pending.len(), Vec::new());
             for object in std::mem::take(&mut pending) {
-                if let Err(error) = definitions::create(primary, &self.catalog, object).await {
+                if let Err(error) = definitions::create_object(primary, &self.catalog, object).await {
                     pending.push(object);
                     errors.push(error);
                 }

@@ -11,6 +11,8 @@ use crate::{
 const FULL: usize = 4 << 20;
 /// An `INSERT` needs many times its size in the server's memory, so its rows count this many times.
 const TUPLE_WEIGHT: usize = 8;
+/// Size above which a value is sent in pieces, in bytes. As one literal, it could exceed `max_allowed_packet`.
+const PIECE: usize = 1 << 20;
 
 /// Rows that the target loads in one transaction.
 #[derive(Debug, Default)]
@@ -20,6 +22,8 @@ pub(super) struct Batch {
     pub(super) line_count: u64,
     /// Value lists of an `INSERT`.
     pub(super) tuples: Vec<String>,
+    /// Statements that put the large values of `tuples` together in variables.
+    pub(super) pieces: Vec<String>,
     /// Size of the values before they were encoded.
     pub(super) bytes: usize,
     tuple_bytes: usize,
@@ -62,14 +66,27 @@ impl Batch {
     }
 
     fn push_tuple(&mut self, encodings: &[Encoding], record: &Record) {
-        let expression = |(encoding, value): (&Encoding, &Option<Vec<u8>>)| match value {
+        let expression = |(index, (encoding, value)): (usize, (&Encoding, &Option<Vec<u8>>))| match value {
             None => "NULL".to_owned(),
             Some(text) if *encoding == Encoding::Json && json::is_fragile(text) => json::expression(text),
+            Some(value) if value.len() > PIECE => restore(*encoding, &self.push_pieces(index, value)),
             Some(value) => restore(*encoding, &hex_literal("binary", value)),
         };
-        let tuple = format!("({})", Vec::from_iter(encodings.iter().zip(&record.0).map(expression)).join(","));
+        let tuple =
+            format!("({})", Vec::from_iter(encodings.iter().zip(&record.0).enumerate().map(expression)).join(","));
         self.tuple_bytes += tuple.len();
         self.tuples.push(tuple);
+    }
+
+    /// Returns the variable that will hold the value. The batch is then full, so no other row uses that variable.
+    fn push_pieces(&mut self, column: usize, value: &[u8]) -> String {
+        let variable = format!("@baton_large_{column}");
+        for (index, piece) in value.chunks(PIECE).enumerate() {
+            let before = if index == 0 { "_binary ''" } else { &variable };
+            self.pieces.push(format!("SET {variable} = CONCAT({before}, {})", hex_literal("binary", piece)));
+        }
+        self.tuple_bytes += FULL;
+        variable
     }
 }
 

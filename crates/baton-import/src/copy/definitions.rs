@@ -160,7 +160,12 @@ async fn require_all_objects(local: &mut Connection, catalog: &Catalog, selectio
     Ok(())
 }
 
-pub(super) async fn create(local: &mut Connection, catalog: &Catalog, object: &Object) -> Result<()> {
+async fn create(local: &mut Connection, catalog: &Catalog, object: &Object) -> Result<()> {
+    create_object(local, catalog, object).await.map_err(with_fix)
+}
+
+/// Creates a view or a stored program. Its errors have no advice.
+pub(super) async fn create_object(local: &mut Connection, catalog: &Catalog, object: &Object) -> Result<()> {
     let (what, name) = (format!("create {object}"), &object.name.database);
     let (mut before, mut after) =
         (vec![target::use_database(name)], vec![target::LEAVE.to_owned(), sql::server::PREPARE.to_owned()]);
@@ -173,7 +178,7 @@ pub(super) async fn create(local: &mut Connection, catalog: &Catalog, object: &O
     }
     let mut definition = object.definition.clone();
     if object.kind == ObjectKind::Event {
-        let unexpected = || Error::new(ErrorKind::Statement, format!("failed to find the status in {object}; {FIX}"));
+        let unexpected = || Error::new(ErrorKind::Statement, format!("failed to find the status in {object}"));
         definition = disabled_on_replica(&definition).ok_or_else(unexpected)?;
         let can_expire =
             [" ON SCHEDULE AT ", " ENDS "].iter().any(|clause| find_unquoted(&definition, clause).is_some());
@@ -181,8 +186,8 @@ pub(super) async fn create(local: &mut Connection, catalog: &Catalog, object: &O
     }
     before.push(target::enter(&portable(&object.context)));
     let action = Action::new(&what, SLOW);
-    local.batch(action, &before).await.map_err(with_fix)?;
-    let created = local.execute(action, definition).await.map_err(with_fix);
+    local.batch(action, &before).await?;
+    let created = local.execute(action, definition).await;
     // The character set must be restored before a statement with a name is sent.
     for statement in after.iter().filter(|_| !created.as_ref().is_err_and(|error| error.code.is_none())) {
         local.execute(action, statement).await?;

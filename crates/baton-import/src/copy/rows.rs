@@ -70,11 +70,14 @@ pub(super) async fn write(
 ) -> Result<(u64, Option<u64>)> {
     let (what, load) = (format!("load {}", table.name), sql::rows::load(table));
     let (action, mut total, mut warning) = (Action::confidential(&what, SLOW), 0, None);
-    while let Some(Batch { lines, line_count, tuples, bytes, .. }) = batches.recv().await {
+    while let Some(Batch { lines, line_count, tuples, pieces, bytes, .. }) = batches.recv().await {
         let tuple_count = tuples.len() as u64;
         if line_count > 0 {
             let written = writer.load(action, &load, lines).await?;
             warning = warning.or(verify(writer, table, written, line_count).await?);
+        }
+        for piece in pieces {
+            writer.execute(action, piece).await?;
         }
         if tuple_count > 0 {
             let written = writer.execute(action, sql::rows::insert(table, &tuples)).await?;

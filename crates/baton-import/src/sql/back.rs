@@ -52,11 +52,15 @@ pub(crate) fn rename(tables: &[TableName], database: &str) -> String {
     format!("RENAME TABLE {}", join(tables.iter().map(step)))
 }
 
-/// Lists the table and the name of each foreign key that leaves [`STAGING`].
+/// Lists the table, the name and the definition of each foreign key that leaves [`STAGING`].
 pub(crate) fn outside_keys() -> String {
     format!(
-        "SELECT TABLE_NAME, CONSTRAINT_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS \
-         WHERE CONSTRAINT_SCHEMA = {0} AND UNIQUE_CONSTRAINT_SCHEMA <> {0}",
+        "SELECT r.TABLE_NAME, CONSTRAINT_NAME, CONCAT('(', GROUP_CONCAT(COLUMN_NAME ORDER BY ORDINAL_POSITION), ') REFERENCES ', \
+         UNIQUE_CONSTRAINT_SCHEMA, '.', r.REFERENCED_TABLE_NAME, ' (', GROUP_CONCAT(REFERENCED_COLUMN_NAME ORDER BY ORDINAL_POSITION), \
+         ') ON DELETE ', DELETE_RULE, ' ON UPDATE ', UPDATE_RULE) FROM information_schema.REFERENTIAL_CONSTRAINTS r \
+         JOIN information_schema.KEY_COLUMN_USAGE k USING (CONSTRAINT_SCHEMA, CONSTRAINT_NAME) \
+         WHERE CONSTRAINT_SCHEMA = {0} AND UNIQUE_CONSTRAINT_SCHEMA <> {0} AND k.REFERENCED_TABLE_NAME IS NOT NULL \
+         GROUP BY 1, 2, UNIQUE_CONSTRAINT_SCHEMA, r.REFERENCED_TABLE_NAME, DELETE_RULE, UPDATE_RULE",
         literal(STAGING)
     )
 }

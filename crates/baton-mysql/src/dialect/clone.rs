@@ -28,9 +28,10 @@ const SET_ONLY_BY_CURRENT_USER: &str = "(SELECT MIN(SET_USER <=> SUBSTRING_INDEX
     WHERE VARIABLE_SOURCE = 'DYNAMIC' AND (VARIABLE_NAME IN ('read_only', 'super_read_only', 'offline_mode') \
     OR VARIABLE_NAME LIKE 'rpl_semi_sync_source%'))";
 
-/// Builds the query for six facts: whether the clone plugin is active, the current account, whether `super_read_only`
+/// Builds the query for these facts: whether the clone plugin is active, the current account, whether `super_read_only`
 /// has been on since startup, whether only this account has fenced the server, whether `clone_block_ddl` blocks DDL
-/// during a clone, and whether the server is a donor now.
+/// during a clone, whether the server is a donor now, and whether it has a prepared XA transaction, which unlike `XA RECOVER`
+/// needs no further privilege.
 #[must_use]
 pub fn facts() -> String {
     format!(
@@ -39,7 +40,9 @@ pub fn facts() -> String {
          {SET_ONLY_BY_CURRENT_USER} AS own, \
          (SELECT COUNT(*) FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'clone_block_ddl' \
          AND VARIABLE_VALUE = 'ON') AS blocks, \
-         EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND = 'clone') AS donor"
+         EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE COMMAND = 'clone') AS donor, \
+         EXISTS (SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = 0 AND trx_state = 'RUNNING' \
+         AND trx_rows_modified > 0) AS prepared"
     )
 }
 

@@ -412,3 +412,14 @@ fn preferred_replica_with_stopped_replication_is_chosen_or_its_record_says_why_n
         assert!(winner == Ok(addr(expected)) && reason.contains(why), "{winner:?}: {reason}");
     }
 }
+
+#[test]
+fn cold_instance_is_promoted_last_unless_it_has_a_rule() {
+    let (snapshot, mut policy) = (Cluster::primary_and_replicas(1).look(), policy());
+    let rule = |policy: &Policy| rule_of(&addr("r1"), snapshot.last(&addr("r1")).unwrap(), policy);
+    assert_eq!(rule(&policy), PromotionRule::Neutral);
+    policy.servers.entry(addr("r1")).or_default().instance = Some(InstanceRole::JoiningOrLeaving);
+    assert_eq!(rule(&policy), PromotionRule::PreferNot);
+    policy.promotion.rules.push((crate::model::policy::RuleMatch::default(), PromotionRule::MustNot));
+    assert_eq!(rule(&policy), PromotionRule::MustNot);
+}

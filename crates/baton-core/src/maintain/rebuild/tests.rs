@@ -41,6 +41,7 @@ fn facts() -> Facts {
         binlog_filtered: false,
         blocks_ddl: false,
         is_donor: false,
+        has_prepared_xa: false,
         alike: [("innodb_page_size".to_owned(), "16384".to_owned())].into(),
         rights: rights.map(str::to_owned).into(),
         account: "'baton'@'%'".to_owned(),

@@ -7,6 +7,11 @@ use crate::dialect::{identifier, quote};
 pub const BUFFER_POOL_LOAD: &str = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
     WHERE VARIABLE_NAME = 'Innodb_buffer_pool_load_status'";
 
+/// Saves the list of the buffer pool's pages in the background, unless the user has turned that off for shutdowns.
+#[doc(hidden)]
+pub const DUMP_BUFFER_POOL: &str =
+    "SET GLOBAL innodb_buffer_pool_dump_now = @@global.innodb_buffer_pool_dump_at_shutdown";
+
 /// Selects `read_only`, `offline_mode`, and whether the server replicates and has a channel.
 pub const ROLE: &str = "SELECT @@global.read_only, @@global.offline_mode, \
     EXISTS (SELECT 1 FROM performance_schema.replication_connection_status c \

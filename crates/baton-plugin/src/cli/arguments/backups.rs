@@ -136,7 +136,7 @@ impl From<TestRestore> for BackupArgs {
 pub(in crate::cli) struct RestoreTable {
     /// Name of the MysqlCluster.
     cluster: String,
-    /// DATABASE.TABLE, or DATABASE for all its tables.
+    /// DATABASE.TABLE, or DATABASE for all its tables. Put the name of a database with a dot in backquotes.
     name: String,
     /// Database that gets the tables. Default: DATABASE_restored.
     #[arg(long, value_name = "DATABASE")]
@@ -151,7 +151,7 @@ pub(in crate::cli) struct RestoreTable {
 
 impl From<RestoreTable> for BackupArgs {
     fn from(args: RestoreTable) -> Self {
-        let (database, table) = args.name.split_once('.').map_or((&*args.name, None), |(all, one)| (all, Some(one)));
+        let (database, table) = split_name(&args.name);
         let restore_only = Some(RestoreOnly {
             database: database.to_owned(),
             table: table.map(str::to_owned),
@@ -161,6 +161,16 @@ impl From<RestoreTable> for BackupArgs {
         let (wait, output) = (args.follow.wait(), args.print.output());
         Self { cluster: args.cluster, test: false, keep: false, test_only: None, restore_only, wait, output }
     }
+}
+
+/// Splits `DATABASE.TABLE` at the first dot that is not in backquotes.
+fn split_name(name: &str) -> (&str, Option<&str>) {
+    let quoted = name.strip_prefix('`').and_then(|rest| rest.split_once('`'));
+    let (database, table) = match quoted {
+        Some((database, rest)) => (database, Some(rest.trim_start_matches('.')).filter(|it| !it.is_empty())),
+        None => name.split_once('.').map_or((name, None), |(database, table)| (database, Some(table))),
+    };
+    (database, table.map(|table| table.trim_matches('`')))
 }
 
 /// The commands that run `baton repository` in the archiver's pod.
@@ -202,5 +212,16 @@ impl Repository {
             yes.then(|| "--yes".to_owned()),
         ];
         [command.to_owned()].into_iter().chain(flags.into_iter().flatten()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backquotes_keep_a_dot_in_the_name_of_a_database() {
+        let split = ["a", "a.b.c", "`a.b`", "`a.b`.c", "`a`.`b`"].map(split_name);
+        assert_eq!(split, [("a", None), ("a", Some("b.c")), ("a.b", None), ("a.b", Some("c")), ("a", Some("b"))]);
     }
 }
