@@ -24,7 +24,10 @@ impl Affected {
     /// Checks whether the statement can have affected `name`, which is `DATABASE.TABLE`, a table or a database. Each part
     /// can have dots itself, and backquotes.
     pub(crate) fn matches(&self, name: &str) -> bool {
-        let name = name.replace('`', "");
+        self.has_name(name) || self.has_name(&name.replace('`', ""))
+    }
+
+    fn has_name(&self, name: &str) -> bool {
         let mut splits = name.match_indices('.').filter_map(|(at, _)| Some((name.get(..at)?, name.get(at + 1..)?)));
         let is_own = |own: &String| own.to_lowercase() == name.to_lowercase();
         splits.any(|(database, table)| self.includes(database, Some(table)))
@@ -292,5 +295,6 @@ mod tests {
         assert!(!["items", "shop.orders"].iter().any(|name| matches("TRUNCATE orders", name)));
         assert!(["a.b", "a.b.c", "`a.b`.c"].iter().all(|name| matches("DROP DATABASE `a.b`", name)));
         assert!(matches("DROP TABLE `a.b`.`c.d`", "a.b.c.d") && !matches("DROP TABLE `a.b`.c", "a.c"));
+        assert!(matches("DROP TABLE `a``b`", "app.a`b"));
     }
 }

@@ -4,7 +4,12 @@
 mod cut;
 pub(super) mod mark;
 
-use std::{fs::File, io, io::BufReader, path::PathBuf, time::Duration};
+use std::{
+    fs::{self, File},
+    io::{self, BufReader},
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use baton_core::instances::{
     protocol::Phase,
@@ -69,7 +74,7 @@ async fn find_open_log(manager: &Manager) -> io::Result<Option<(Marked, PathBuf)
 }
 
 fn last_binary_log(volume: Volume<'_>) -> io::Result<PathBuf> {
-    let index = std::fs::read_to_string(volume.data().join("binlog.index"))?;
+    let index = fs::read_to_string(volume.data().join("binlog.index"))?;
     let name = index.lines().next_back().and_then(|line| line.strip_prefix("./")).filter(|name| !name.contains('/'));
     Ok(volume.data().join(name.ok_or_else(|| io::Error::other("binlog.index names no file in the data directory"))?))
 }
@@ -114,7 +119,28 @@ async fn rewind(
     if !unchanged || files::blocking(move || require_unused(Volume(&root))).await.is_err() {
         return Err("another process uses its data directory".to_owned());
     }
+    let data = manager.settings.volume().data();
+    if let Some(file) = files::blocking(move || find_csv_table(&data)).await.map_err(|error| error.to_string())? {
+        return Err(format!("{} is a CSV table, whose last changes may not be in the binary log", file.display()));
+    }
     Box::pin(cut::run(manager, order, (path, log), planned)).await
+}
+
+/// Returns the file of a CSV table other than the query logs. MySQL changes it before it logs the change.
+fn find_csv_table(data: &Path) -> io::Result<Option<PathBuf>> {
+    for database in fs::read_dir(data)? {
+        let database = database?;
+        if database.file_name() == "mysql" || !database.file_type()?.is_dir() {
+            continue;
+        }
+        for file in fs::read_dir(database.path())? {
+            let path = file?.path();
+            if path.extension().is_some_and(|extension| extension == "CSV") {
+                return Ok(Some(path));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// Fails if a `mysqld` holds its lock on the data dictionary.

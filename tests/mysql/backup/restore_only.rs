@@ -138,7 +138,7 @@ async fn documented_rights_suffice_and_a_missing_trigger_fails_the_restore() {
 async fn large_row_comes_back_to_a_database_with_a_dot() {
     let mut lab = Lab::start(Series::Mysql84, None).await;
     let archiver = lab.protect().await;
-    let table = "CREATE DATABASE `a.b`; CREATE TABLE `a.b`.t (id INT PRIMARY KEY, data LONGBLOB, note LONGTEXT); \
+    let table = "CREATE DATABASE `a.b`; CREATE TABLE `a.b`.t (id INT PRIMARY KEY, data LONGBLOB, note LONGTEXT CHARSET utf8mb4); \
         INSERT INTO `a.b`.t VALUES (1, 'x', ''), (2, REPEAT(RANDOM_BYTES(1000), 6000), REPEAT(_utf8mb4 X'F09F988061', 300000))";
     let content = "SELECT GROUP_CONCAT(SHA2(data, 256), SHA2(note, 256) ORDER BY id) FROM `a.b`.t";
     lab.slow_query(table).await;

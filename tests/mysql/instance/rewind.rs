@@ -209,6 +209,11 @@ async fn anything_else_is_kept(series: Series) {
         primary.assert_kept(report, "is not a plain change").await;
     }
 
+    primary.wait_in("CREATE TABLE app.unconverted (n INT NOT NULL) ENGINE CSV", &CHANGES[..2]).await;
+    primary.pod.signal_server("-KILL");
+    let report = primary.rewind().await;
+    primary.assert_kept(report, "is a CSV table").await;
+
     primary.wait_in("DO 0", &CHANGES[..2]).await;
     primary.pod.signal_server("-KILL");
     let request =
@@ -331,7 +336,9 @@ impl Primary {
         if delay_ms > 0 {
             tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         }
-        self.pod.process.signal(Signal::Stop).unwrap();
+        // Starting the program `kill` would take longer than the first steps.
+        let pid = rustix::process::Pid::from_raw(self.pod.process.pid().try_into().unwrap()).unwrap();
+        rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
     }
 
     async fn assert_equal_data_or_none(&mut self, step: (&str, bool, u64)) {

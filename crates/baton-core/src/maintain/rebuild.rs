@@ -125,7 +125,7 @@ pub struct Facts {
     /// Whether the server is the donor of another clone, such as a backup. MySQL serves one at a time.
     #[doc(hidden)]
     pub is_donor: bool,
-    /// Whether the server has an XA transaction that is prepared, and belongs to no session.
+    /// Whether the server has a transaction without a session: a prepared XA transaction, or one that awaits its rollback.
     #[doc(hidden)]
     pub has_prepared_xa: bool,
     /// Settings that must be equal on the donor and the recipient, by name.
@@ -237,8 +237,8 @@ pub fn plan(inputs: &DecisionInputs<'_>) -> Result<Plan, Refusal> {
     }
     if recipient.facts.has_prepared_xa {
         return Err(Refusal::Unfit(format!(
-            "{} has prepared XA transactions, whose locks would keep CLONE from dropping its tables; it needs new data \
-             in an empty data directory",
+            "{} has prepared XA transactions, or still rolls back others, so CLONE could not drop its tables; if \
+             XA RECOVER lists any, rebuild it in an empty data directory",
             entry.server
         )));
     }

@@ -151,8 +151,6 @@ impl SpecChanges {
     pub fn write(&self, policy: &mut Policy) {
         if let Some(pods) = &self.pods {
             policy.servers.clone_from(pods);
-            // No manager kills an old primary here, so the rest of its fence follows after the wait.
-            policy.instances.rewinds = true;
         }
         policy.maintenance.clone_from(&self.maintenance);
         policy.paused = self.paused;

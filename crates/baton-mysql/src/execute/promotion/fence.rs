@@ -67,7 +67,7 @@ impl ActionContext<'_> {
     /// Disconnects all clients without releasing a commit (M3).
     pub(crate) async fn go_offline(&mut self) -> Result<(), Failed> {
         if let Some(text) = promotion::offline(self.version(), true) {
-            self.execute("SET GLOBAL offline_mode = ON", &text).await?;
+            self.execute_with_grace("SET GLOBAL offline_mode = ON", &text, LATE_FENCE).await?;
         }
         match self.kill_clients().await {
             Ok(_) | Err(Failed::Refused(..)) => Ok(()),

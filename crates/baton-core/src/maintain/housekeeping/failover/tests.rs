@@ -8,7 +8,7 @@ use crate::{
         gtid::GtidSet,
         id::Epoch,
         observation::{FailureKind, Observation, Receiver, SemiSyncSource},
-        policy::{OldPrimary, Policy},
+        policy::{InstanceRole, OldPrimary, Policy},
         snapshot::ServerState,
         time::Mono,
     },
@@ -433,13 +433,18 @@ fn returning_instance_only_goes_offline_while_it_can_be_rewound() {
         let (mut snapshot, mut policy, mut record) = (cluster.look(), policy(), lossless_failover("old", "p"));
         let state = snapshot.servers.get_mut(&addr("old")).unwrap();
         (seen(state).at, state.back_at, policy.instances.rewinds) = (Mono(20_000), Some(Mono(19_000)), true);
+        policy.servers.entry(addr("old")).or_default().instance = Some(InstanceRole::Member);
+        policy.failover.rebuild = true;
         change(state, &mut policy, &mut record);
         let due = due(&snapshot, &policy, Some(&record));
         Vec::from_iter(due.iter().filter(|it| it.server == addr("old")).map(|it| it.action.name()))
     };
     assert_eq!(action(|_, _, _| {}), ["GoOffline"]);
     assert_eq!(action(|state, _, _| offline(state, 3)), ["GoOffline"]);
-    let fenced: [Change; 6] = [
+    let fenced: [Change; 9] = [
+        |_, policy, _| policy.servers.clear(),
+        |_, policy, _| policy.failover.rebuild = false,
+        |_, policy, _| policy.failover.old_primary = OldPrimary::Fence,
         |state, _, _| offline(state, 0),
         |state, _, _| state.back_at = None,
         |state, _, _| state.back_at = Some(Mono(10_000)),
