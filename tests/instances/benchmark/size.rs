@@ -10,8 +10,8 @@ use super::{default_instances, remove};
 use crate::fixture::{Cluster, MYSQL_8_4};
 
 const SMALL_MB: usize = 100;
-const ROUNDS: usize = 5;
-const CLONE_ROUNDS: usize = 3;
+const ROUNDS: usize = 3;
+const PAUSE_ROUNDS: usize = 7;
 /// Adds about 100 MB. Two rows fit into a page.
 const ROWS: &str = "INSERT INTO app.ballast (filler) SELECT REPEAT(RANDOM_BYTES(1000), 7) \
     FROM information_schema.COLLATIONS a, information_schema.COLLATIONS b LIMIT 12200";
@@ -25,20 +25,23 @@ fn measure_a_rejoin() {
         let cluster = Cluster::namespace(&format!("benchmark-{size_mb}"));
         cluster.create(&json!({ "instances": default_instances(MYSQL_8_4) }));
         load(&cluster, size_mb);
-        for (rewind, rounds) in [(true, ROUNDS), (false, CLONE_ROUNDS)] {
-            cluster.change(&json!({ "rewind": rewind }));
-            cluster.settle();
-            let Sample { median, .. } = Sample::of((0..rounds).map(|_| crash(&cluster, rewind, true).0)).unwrap();
-            rows.push(format!("| {size_mb} MB, `rewind: {rewind}`: to three healthy instances | {median:.1} s |"));
-            if size_mb == SMALL_MB {
-                let Sample { median, .. } = Sample::of((0..ROUNDS).map(|_| crash(&cluster, rewind, false).1)).unwrap();
-                rows.push(format!("| {size_mb} MB, `rewind: {rewind}`: the writers' pause | {median:.0} ms |"));
-            }
+        let mut add = |what: &str, values: &[f64]| {
+            let Sample { median, min, max, .. } = Sample::of(values.iter().copied()).unwrap();
+            rows.push(format!("| {size_mb} MB: {what} | {median:.2} s | {min:.2} to {max:.2} s |"));
+        };
+        add("to three healthy instances", &[(); ROUNDS].map(|()| crash(&cluster, true, true).0));
+        if size_mb == SMALL_MB {
+            let pauses =
+                [(); PAUSE_ROUNDS].map(|()| [true, false].map(|rewinds| crash(&cluster, rewinds, false).1 / 1000.0));
+            add("the writers' pause", &pauses.map(|it| it[0]));
+            add("the same with `rewind: false`", &pauses.map(|it| it[1]));
+        } else {
+            add("the same with a clone", &[(); ROUNDS].map(|()| crash(&cluster, false, true).0));
         }
         assert_eq!(cluster.count_rows().1, 0, "confirmed rows are lost");
         remove(cluster);
     }
-    println!("\n| | median |\n| --- | --- |\n{}", rows.join("\n"));
+    println!("\n| | median | range |\n| --- | --- | --- |\n{}", rows.join("\n"));
 }
 
 /// Fills one instance, and clones it. Through the binary log, the data would need twice the space.
@@ -60,6 +63,8 @@ fn load(cluster: &Cluster, size_mb: usize) {
 /// Kills the primary under 32 writers. Returns the seconds until the cluster is healthy, and the writers' longest pause in
 /// milliseconds. With `has_tail`, the primary has unconfirmed commits, and the pause includes the time for arranging that.
 fn crash(cluster: &Cluster, rewinds: bool, has_tail: bool) -> (f64, f64) {
+    cluster.change(&json!({ "rewind": rewinds }));
+    cluster.settle();
     let light = cluster.light_load();
     cluster.start_writers_with(Config {
         password: light.password,
@@ -67,9 +72,8 @@ fn crash(cluster: &Cluster, rewinds: bool, has_tail: bool) -> (f64, f64) {
         rate: 10,
         ..Config::new(light.addresses)
     });
-    if rewinds {
-        cluster.wait_for_mark();
-    }
+    let primary = cluster.primary();
+    cluster.wait_equal("the mark", &rewinds, || cluster.volume_has(&primary, "primary.json"));
     let (old, since_us) = (cluster.primary(), cluster.history().attempts.last().unwrap().end_us);
     let kill = || cluster.signal("KILL", &old, "mysqld");
     if has_tail {
@@ -85,7 +89,20 @@ fn crash(cluster: &Cluster, rewinds: bool, has_tail: bool) -> (f64, f64) {
         (began.elapsed().as_secs_f64(), cluster.last_cut(), cluster.status()["rebuilt"].take());
     println!("   healthy after {healthy_s:.1} s, pause {pause_ms:.0} ms; cut: {cut:?}; last rebuild: {rebuilt}");
     assert!(!has_tail || cut.is_some() == rewinds, "the crash has not had the effect that is measured");
+    cluster.stop_writers();
+    if cluster.instances().contains(&old) {
+        forget_crashes(cluster, &old);
+    }
     (healthy_s, pause_ms)
+}
+
+/// A manager delays the restart after a repeated crash, so each crash gets a new one.
+fn forget_crashes(cluster: &Cluster, instance: &str) {
+    let pod = cluster.pods().remove(instance);
+    cluster.kubectl(&["delete", "pod", instance]);
+    cluster.wait("a new pod", |_| cluster.pods().get(instance).is_some_and(|new| Some(new) != pod.as_ref()));
+    cluster.wait_equal("the server", &true, || cluster.try_sql(instance, "DO 0").is_ok());
+    cluster.settle();
 }
 
 /// Without a failover, a crashed primary must not wait for a verdict.
@@ -103,10 +120,7 @@ fn measure_the_restart_of_a_single_instance() {
             cluster.start_writers();
         }
         let restart = |_| {
-            // The manager delays the restart after a repeated crash, so each one gets a new pod.
-            let pods = cluster.pods();
-            cluster.kubectl(&["delete", "pod", "shop-1"]);
-            cluster.settle_without(&pods);
+            forget_crashes(&cluster, "shop-1");
             cluster.signal("KILL", "shop-1", "mysqld");
             let began = Instant::now();
             cluster.writes();
