@@ -75,7 +75,10 @@ start_containerd() {
 }
 
 start_scheduler() {
-  ensure_component kube-scheduler --kubeconfig="$pki/scheduler.kubeconfig" \
+  # The scheduler can miss that a claim is bound during its attempt, and would try the pod again only after five minutes.
+  local retry=(--pod-max-in-unschedulable-pods-duration=10s)
+  [ "$BATON_KUBERNETES" != source ] || retry=()
+  ensure_component kube-scheduler --kubeconfig="$pki/scheduler.kubeconfig" "${retry[@]}" \
     --tls-cert-file="$pki/server.crt" --tls-private-key-file="$pki/server.key" --bind-address=127.0.0.1 \
     --leader-elect=false --profiling=false
 }

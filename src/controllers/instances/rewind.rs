@@ -65,6 +65,7 @@ fn request_for(executor: &Executor<'_>, view: Option<&EngineView>, instance: &In
         Some(view) => verdict(&Inputs {
             server,
             waited_ms: crash.map_or(0, |crash| crash.waited_ms),
+            answer_ms: view.state.policy.detection.answer_ms,
             snapshot: &view.state.snapshot,
             last: view.state.history.last.as_ref(),
             failover: failover(executor, view),

@@ -12,6 +12,8 @@ use crate::{
 
 /// Time for which a crashed primary waits for a failover to begin, in milliseconds. Clients have no primary meanwhile.
 const BEGIN_MS: u64 = 5000;
+/// Number of probe timeouts for which it waits, if that is longer. A slow detection tier needs more time to begin.
+const BEGIN_TIMEOUTS: u64 = 5;
 /// Time for which it waits for a failover that is not blocked, in milliseconds.
 const RUN_MS: u64 = 300_000;
 
@@ -34,6 +36,8 @@ pub struct Inputs<'a> {
     pub server: &'a Marked,
     /// Time for which it has waited, in milliseconds.
     pub waited_ms: u64,
+    /// The timeout of a probe, in milliseconds.
+    pub answer_ms: u64,
     /// The latest probe results.
     pub snapshot: &'a Snapshot,
     /// The latest recovery that replaced the primary.
@@ -52,7 +56,9 @@ pub fn verdict(inputs: &Inputs<'_>) -> Verdict {
     match inputs.failover {
         Failover::Running if inputs.waited_ms < RUN_MS => Verdict::Wait,
         // The probes and the record can lag behind the crash, and behind the end of the failover.
-        Failover::Absent if inputs.waited_ms < BEGIN_MS => Verdict::Wait,
+        Failover::Absent if inputs.waited_ms < BEGIN_MS.max(inputs.answer_ms.saturating_mul(BEGIN_TIMEOUTS)) => {
+            Verdict::Wait
+        }
         _ => Verdict::Start(refusal.to_owned()),
     }
 }
@@ -108,6 +114,7 @@ mod tests {
         snapshot: Snapshot,
         record: Recovery,
         uuid: String,
+        answer_ms: u64,
     }
 
     impl Case {
@@ -116,7 +123,7 @@ mod tests {
             let uuid = snapshot.last(&addr("r1")).unwrap().identity.uuid.clone();
             record.old_primary_uuid = Some(uuid.clone());
             record.promoted_set = Some(snapshot.last(&addr("p")).unwrap().executed.clone());
-            Self { snapshot, record, uuid }
+            Self { snapshot, record, uuid, answer_ms: 500 }
         }
 
         fn seen(&mut self, name: &str) -> &mut Observation {
@@ -127,6 +134,7 @@ mod tests {
             verdict(&Inputs {
                 server: &Marked { uuid: self.uuid.clone(), epoch: 6 },
                 waited_ms,
+                answer_ms: self.answer_ms,
                 snapshot: &self.snapshot,
                 last: Some(&self.record),
                 failover,
@@ -176,6 +184,11 @@ mod tests {
         assert!(waits(Failover::Absent, 0) && waits(Failover::Running, BEGIN_MS));
         assert!(
             !waits(Failover::Absent, BEGIN_MS) && !waits(Failover::Running, RUN_MS) && !waits(Failover::Waiting, 0)
+        );
+        case.answer_ms = 2000;
+        assert_eq!(
+            [9999, 10_000].map(|waited_ms| case.verdict(Failover::Absent, waited_ms) == Verdict::Wait),
+            [true, false]
         );
     }
 }
