@@ -1,6 +1,6 @@
 //! Tests of Services with the type `LoadBalancer`.
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, future::ready};
 use k8s_openapi::api::{core::v1::Service, events::v1::Event};
 use kube::{
     Api,
@@ -23,22 +23,27 @@ async fn services_are_created_with_their_options_and_a_later_load_balancer_warns
     let has_warned =
         async || json!(events.list(&ListParams::default()).await.unwrap()).to_string().contains("ServiceTypeChanged");
     let apply = async |options: &Value| {
-        let routing = json!({
+        let mut routing = json!({
             "primaryService": "shop", "primaryServiceOptions": options,
             "replicaService": "shop-replicas", "replicaServiceOptions": options,
         });
+        // A server-side apply turns an object that becomes empty into null, which the API server rejects.
+        routing.as_object_mut().unwrap().retain(|_, value| *value != json!({}));
         fixture.healthy("shop", &topology, &json!({ "routing": routing })).await;
     };
     let internal = json!({ "type": "LoadBalancer", "annotations": { format!("{AWS}-scheme"): "internal" } });
-    let mut watch = services.watch(&WatchParams::default().timeout(120), "0").await.unwrap().boxed();
+    let before = services.list(&ListParams::default()).await.unwrap().metadata.resource_version.unwrap();
     apply(&internal).await;
-    let mut created = Vec::new();
-    while created.len() < 2 {
-        if let WatchEvent::Added(service) = watch.try_next().await.unwrap().unwrap() {
-            created.push(json!(service));
-        }
-    }
-    for service in created {
+    // The API server can end a watch at any time, so each attempt replays all changes.
+    let created = std::cell::RefCell::new(Vec::new());
+    let replay = async || {
+        let watch = services.watch(&WatchParams::default().timeout(1), &before).await.unwrap();
+        let added = |event| ready(if let Ok(WatchEvent::Added(service)) = event { Some(json!(service)) } else { None });
+        created.replace(watch.filter_map(added).collect().await);
+        created.borrow().len() == 2
+    };
+    fixture.until("the creation of both Services", replay).await;
+    for service in created.take() {
         assert_eq!(service["spec"]["type"], "LoadBalancer");
         assert_eq!(service["metadata"]["annotations"][format!("{AWS}-internal")], "true");
     }
