@@ -99,13 +99,7 @@ fn bucket_alone_restores_the_confirmed_rows_from_just_before_a_drop() {
 
     for round in ["first", "second"] {
         cluster.case(&format!("the {round} failover"));
-        cluster.kubectl(&[
-            "annotate",
-            "mysqlfailovers",
-            "--all",
-            "--overwrite",
-            "mysql.baton.dev/acknowledged-by=test",
-        ]);
+        cluster.acknowledge_failovers().unwrap();
         cluster.crash_primary();
         cluster.kubectl(&["delete", "pods", "--selector=mysql.baton.dev/component=archiver", "--wait=false"]);
         cluster.settle();

@@ -31,13 +31,7 @@ fn failed_primary_rejoins_without_a_clone_and_with_equal_data() {
         cluster.start_writers_with(Config { writers: 32, rate: 4, ..cluster.light_load() });
         let (old, claims, rebuilt) = (cluster.primary(), cluster.instances(), cluster.status()["rebuilt"].take());
         let began = fail_over(&cluster, fault);
-        cluster.kubectl(&[
-            "annotate",
-            "mysqlfailovers",
-            "--all",
-            "--overwrite",
-            "mysql.baton.dev/acknowledged-by=test",
-        ]);
+        cluster.acknowledge_failovers().unwrap();
         cluster.settle();
         let (took, cut) = (began.elapsed(), cluster.last_cut());
         let is_cloned = cluster.instances() != claims || cluster.status()["rebuilt"] != rebuilt;
