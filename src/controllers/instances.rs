@@ -32,7 +32,7 @@ mod reconcile;
 mod repairs;
 mod restore;
 mod retained;
-mod rewind;
+pub(crate) mod rewind;
 mod role_labels;
 mod secrets;
 mod spec;

@@ -224,8 +224,7 @@ fn instance_policy(cluster: &MysqlCluster, secrets: &Secrets) -> Result<Instance
         asynchronous: spec.durability.mode == wire::DurabilityMode::AsFound,
         replication_user: user.map(|user| user.expose_secret().to_owned()),
         standby: cluster.status.as_ref().and_then(crate::controllers::instances::standby::stored::mode),
-        rewinds: spec.instances.as_ref().is_some_and(|instances| instances.rewind != Some(false))
-            && spec.failover.export.is_none(),
+        rewinds: crate::controllers::instances::rewind::obstacle_in(spec).is_none(),
     })
 }
 

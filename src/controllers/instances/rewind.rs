@@ -19,26 +19,36 @@ use crate::{
             rewind::{Failover, Inputs, Request, Rewound, Verdict, verdict},
             state::Instance,
         },
-        model::policy::{Mode, OldPrimary},
         report::reason::Reason,
     },
     k8s::deadline::call,
-    v1alpha1::{MysqlFailover, mysql_cluster::instances::names::ANNOTATION_REWOUND},
+    v1alpha1::{
+        MysqlFailover,
+        mysql_cluster::{Mode, MysqlClusterSpec, OldPrimary, Rebuild, instances::names::ANNOTATION_REWOUND},
+    },
 };
 
 /// Returns the reason why no instance of this cluster is rewound.
 pub(super) fn obstacle(executor: &Executor<'_>, view: Option<&EngineView>) -> Option<&'static str> {
     let (cluster, state) = (executor.cluster, executor.state);
     let Some(policy) = view.map(|view| &view.state.policy) else { return Some("the cluster has no primary") };
+    obstacle_in(&cluster.object.spec).or(match () {
+        () if state.acks() == 0 || policy.forbids_writes() => Some("the cluster does not use semi-sync"),
+        () if state.spec.paused || state.spec.stopped => Some("the cluster is paused or stopped"),
+        () => None,
+    })
+}
+
+/// Returns the setting that rules out a rewind.
+pub(crate) fn obstacle_in(spec: &MysqlClusterSpec) -> Option<&'static str> {
+    let failover = &spec.failover;
     Some(match () {
-        () if cluster.spec.rewind == Some(false) => "spec.instances.rewind is false",
-        () if state.acks() == 0 || policy.forbids_writes() => "the cluster does not use semi-sync",
-        () if state.spec.paused || state.spec.stopped => "the cluster is paused or stopped",
-        () if policy.failover.mode != Mode::Automatic => "spec.failover.mode is not Automatic",
-        () if !policy.failover.rebuild || policy.failover.old_primary != OldPrimary::Rejoin => {
+        () if spec.instances.as_ref().is_none_or(|it| it.rewind == Some(false)) => "spec.instances.rewind is false",
+        () if failover.mode != Mode::Automatic => "spec.failover.mode is not Automatic",
+        () if failover.rebuild != Rebuild::Clone || failover.old_primary != OldPrimary::Rejoin => {
             "spec.failover keeps the data of an old primary"
         }
-        () if cluster.object.spec.failover.export.is_some() => "spec.failover.export needs a running server",
+        () if failover.export.is_some() => "spec.failover.export needs a running server",
         () => return None,
     })
 }
@@ -115,4 +125,27 @@ async fn record(executor: &Executor<'_>, done: &Rewound) -> Result<(), Failure> 
     let annotations = json!({ ANNOTATION_REWOUND: done.message });
     let patch = Patch::Merge(json!({ "metadata": { "uid": record.uid(), "annotations": annotations } }));
     Ok(call("annotate a MysqlFailover", api.patch_metadata(&done.record, &params, &patch)).await.map(drop)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_setting_that_keeps_an_old_primary_as_it_is_rules_out_a_rewind() {
+        let obstacle = |rewind: bool, failover: serde_json::Value| {
+            let mut spec = json!({
+                "instances": { "count": 3, "image": "mysql:8.4.10", "storage": { "size": "1Gi" }, "rewind": rewind },
+                "failover": { "mode": "Automatic", "rebuild": "Clone", "oldPrimary": "Rejoin" },
+            });
+            json_patch::merge(&mut spec["failover"], &failover);
+            obstacle_in(&serde_json::from_value(spec).unwrap())
+        };
+        assert_eq!(obstacle(true, json!({})), None);
+        assert_eq!(obstacle(false, json!({})), Some("spec.instances.rewind is false"));
+        assert_eq!(obstacle(true, json!({ "mode": "DetectOnly" })), Some("spec.failover.mode is not Automatic"));
+        for failover in [json!({ "oldPrimary": "Fence" }), json!({ "rebuild": "Never" })] {
+            assert_eq!(obstacle(true, failover), Some("spec.failover keeps the data of an old primary"));
+        }
+    }
 }

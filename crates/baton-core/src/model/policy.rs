@@ -69,7 +69,7 @@ pub struct InstancePolicy {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<crate::standby::topology::Mode>,
-    /// Whether an old primary may be rewound.
+    /// Whether the spec allows an old primary to be rewound.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rewinds: bool,

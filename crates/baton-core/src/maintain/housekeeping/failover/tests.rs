@@ -434,17 +434,14 @@ fn returning_instance_only_goes_offline_while_it_can_be_rewound() {
         let state = snapshot.servers.get_mut(&addr("old")).unwrap();
         (seen(state).at, state.back_at, policy.instances.rewinds) = (Mono(20_000), Some(Mono(19_000)), true);
         policy.servers.entry(addr("old")).or_default().instance = Some(InstanceRole::Member);
-        policy.failover.rebuild = true;
         change(state, &mut policy, &mut record);
         let due = due(&snapshot, &policy, Some(&record));
         Vec::from_iter(due.iter().filter(|it| it.server == addr("old")).map(|it| it.action.name()))
     };
     assert_eq!(action(|_, _, _| {}), ["GoOffline"]);
     assert_eq!(action(|state, _, _| offline(state, 3)), ["GoOffline"]);
-    let fenced: [Change; 9] = [
+    let fenced: [Change; 7] = [
         |_, policy, _| policy.servers.clear(),
-        |_, policy, _| policy.failover.rebuild = false,
-        |_, policy, _| policy.failover.old_primary = OldPrimary::Fence,
         |state, _, _| offline(state, 0),
         |state, _, _| state.back_at = None,
         |state, _, _| state.back_at = Some(Mono(10_000)),
