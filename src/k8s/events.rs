@@ -109,12 +109,6 @@ impl Events {
         self.publish(reference("MysqlCluster", &cluster.namespace, &cluster.name, Some(uid)), None, event);
     }
 
-    /// Like [`Self::cluster`], but the Event is not aggregated with those about another resource version.
-    pub(crate) fn cluster_at(&self, cluster: &ClusterKey, uid: &str, version: Option<&str>, event: &KubernetesEvent) {
-        let regarding = reference("MysqlCluster", &cluster.namespace, &cluster.name, Some(uid));
-        self.publish(ObjectReference { resource_version: version.map(str::to_owned), ..regarding }, None, event);
-    }
-
     /// Queues an Event about a recovery, on both the `MysqlCluster` and the `MysqlFailover` named `record`.
     pub fn recovery(&self, cluster: &ClusterKey, uid: &str, record: &str, event: &KubernetesEvent) {
         let of_record = reference("MysqlFailover", &cluster.namespace, record, None);
@@ -151,19 +145,6 @@ mod tests {
         assert_eq!(stored["regarding"]["kind"], "MysqlCluster");
         assert_eq!(stored["related"]["name"], "shop-7");
         assert_eq!((stored["reason"].as_str(), stored["type"].as_str()), (Some("Writable"), Some("Warning")));
-    }
-
-    #[tokio::test]
-    async fn events_about_different_versions_of_a_cluster_are_not_aggregated() {
-        let server = ApiServer::new();
-        let (events, work) = Events::new(&server.client(), "baton-0");
-        for version in ["7", "8"] {
-            events.cluster_at(&key(), "uid", Some(version), &event("SideChanged"));
-        }
-        drop(events);
-        work.await;
-        let written = server.writes();
-        assert_ne!(written[0].name, written[1].name);
     }
 
     #[tokio::test]

@@ -156,9 +156,8 @@ impl StandbyController {
         {
             let event = SideChanged { cluster: &cluster.key, before, side };
             event.emit(&shared.metrics);
-            let version = cluster.object.metadata.resource_version.as_deref();
             for event in event.kubernetes() {
-                shared.events.cluster_at(&cluster.key, &cluster.uid, version, &event);
+                shared.events.cluster(&cluster.key, &cluster.uid, &event);
             }
         }
         let gauge = &self.gauge;

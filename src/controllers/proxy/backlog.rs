@@ -6,15 +6,16 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::{
-    core::model::{action::Action, id::ServerAddr},
+    core::{
+        failover::recovery::LAG_MAX_MS,
+        model::{action::Action, id::ServerAddr},
+    },
     engine::ports::Servers,
 };
 
 /// Longest wait for the lag to fall below [`CAUGHT_UP_MS`].
 const WAIT_MAX: Duration = Duration::from_secs(7);
 const CAUGHT_UP_MS: u64 = 250;
-/// Longest lag with which the switchover goes on after that wait, in milliseconds. The checks allow as much.
-const LAG_MAX_MS: u64 = 4000;
 /// Timeout of a probe, in milliseconds.
 const PROBE_MS: u64 = 1000;
 

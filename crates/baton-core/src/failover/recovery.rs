@@ -44,6 +44,8 @@ pub mod leave {
     pub use super::job::When;
 }
 
+#[doc(hidden)]
+pub use backlog::LAG_MAX_MS;
 pub use blocked::{blocked_reason, without_remedy};
 pub use kind::RecoveryKind;
 pub use persist::Stored;

@@ -9,7 +9,7 @@ use crate::model::{gtid::GtidSet, id::ServerAddr, observation::Observation, time
 /// Lag that is not worth another round, in milliseconds.
 const LAG_MS: u64 = 200;
 /// Lag with which writes are not blocked unless `maxWriteBlock` is longer, in milliseconds. It would have failed the checks.
-const LAG_MAX_MS: u64 = 4000;
+pub const LAG_MAX_MS: u64 = 4000;
 /// Time after which only such a lag begins a round, in milliseconds. The last one gets the rest of the time to catch up.
 const ROUNDS_MS: u64 = 5000;
 /// Time after which a round that has not ended is given up, if `maxWriteBlock` allows that, in milliseconds.
