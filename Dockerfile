@@ -3,10 +3,12 @@
 # The file system matches dev/images/baton, which packages a program that is already built.
 FROM --platform=$BUILDPLATFORM rust:1.95-slim-bookworm AS build
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates python3-pip \
+    && apt-get install -y --no-install-recommends ca-certificates git python3-pip \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
+# Git reads the commit only from a repository that has these folders.
+RUN mkdir -p .git/objects .git/refs
 ARG TARGETARCH
 # The plugin and the demo set these, in dev/docker.sh.
 ARG PLATFORM

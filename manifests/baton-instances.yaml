@@ -14,7 +14,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -38,7 +38,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -57,7 +57,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 ---
@@ -7196,7 +7196,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -7220,7 +7220,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -7245,7 +7245,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -7264,7 +7264,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -7281,7 +7281,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 rules:
@@ -7394,7 +7394,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 rules:
@@ -7409,7 +7409,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 roleRef:
@@ -7428,7 +7428,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 roleRef:
@@ -7448,7 +7448,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 rules:
@@ -7478,7 +7478,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 roleRef:
@@ -7498,7 +7498,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
   annotations:
@@ -7525,7 +7525,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -7546,7 +7546,7 @@ spec:
       labels:
         app.kubernetes.io/name: baton
         app.kubernetes.io/instance: baton
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: kubectl
       annotations:
@@ -7590,7 +7590,7 @@ spec:
           tolerationSeconds: 10
       containers:
         - name: baton
-          image: "localhost/baton:0.1.0"
+          image: "localhost/baton:0.2.0"
           imagePullPolicy: IfNotPresent
           args: [operator]
           env:
@@ -7617,11 +7617,11 @@ spec:
             - name: BATON_METRICS_ADDRESS
               value: "[::]:9090"
             - name: BATON_INSTANCE_IMAGE
-              value: "localhost/baton:0.1.0"
+              value: "localhost/baton:0.2.0"
             - name: BATON_BACKUP_IMAGE
-              value: "localhost/baton:0.1.0"
+              value: "localhost/baton:0.2.0"
             - name: BATON_PROXY_IMAGE
-              value: "localhost/baton:0.1.0"
+              value: "localhost/baton:0.2.0"
             - name: BATON_INSTANCE_PULL_POLICY
               value: "IfNotPresent"
             - name: BATON_INSTANCE_PULL_SECRETS
@@ -7672,7 +7672,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -7720,7 +7720,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -7743,7 +7743,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -7777,7 +7777,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -7819,7 +7819,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -7858,7 +7858,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8138,7 +8138,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8171,7 +8171,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8185,7 +8185,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8199,7 +8199,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8213,7 +8213,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8227,7 +8227,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8241,7 +8241,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:
@@ -8255,7 +8255,7 @@ metadata:
   labels:
     app.kubernetes.io/name: baton
     app.kubernetes.io/instance: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: kubectl
 spec:

@@ -43,7 +43,7 @@ use crate::{
 /// Exit codes: 0 success or graceful shutdown, 1 failure, 2 usage error, 3 leadership lost and unable to continue as a
 /// standby, 143 terminated by a second signal.
 #[derive(Debug, Parser)]
-#[command(name = "baton", version)]
+#[command(name = "baton", version = baton_plugin::cli::VERSION)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,

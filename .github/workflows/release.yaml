@@ -31,8 +31,8 @@ jobs:
           persist-credentials: false
       - name: Build the image
         run: docker build --tag baton --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
-      - name: Check that the tag matches the version
-        run: test "$(docker run --rm baton --version)" = "baton ${GITHUB_REF_NAME#v}"
+      - name: Check the version and the commit
+        run: test "$(docker run --rm baton --version)" = "baton ${GITHUB_REF_NAME#v} ($(git rev-parse HEAD | cut -c 1-12))"
       - name: Export the image and the program
         run: |
           docker save --output "$RUNNER_TEMP/image-$ARCH.tar" baton

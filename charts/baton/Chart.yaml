@@ -3,7 +3,7 @@ apiVersion: v2
 name: baton
 description: Kubernetes operator that keeps MySQL replication clusters available
 type: application
-version: 0.1.0
-appVersion: "0.1.0"
+version: 0.2.0
+appVersion: "0.2.0"
 kubeVersion: ">=1.30.0-0"
 keywords: [mysql, failover, high-availability, operator]

@@ -7,14 +7,23 @@ cd "$(dirname "$0")/../.."
 . dev/lib.sh
 
 folder="$(mktemp -d)"
-# The two builds share their dependencies. Debug builds use the same files and features as release builds.
-export CARGO_TARGET_DIR="$BATON_ROOT/target/install"
+# The two builds share their dependencies. Optimization would only make them slower.
+export CARGO_TARGET_DIR="$BATON_ROOT/target/install" CARGO_PROFILE_RELEASE_OPT_LEVEL=0
+commit="$(git rev-parse HEAD)"
+
+# check_version PROGRAM: the program must start without anything in PATH, and name the commit.
+check_version() {
+  local printed
+  printed="$(PATH="${1%/*}" "$1" --version)"
+  [[ $printed == *" (${commit:0:12})" ]] || die "$1 --version does not name the commit $commit: $printed"
+}
 
 install_from_git() {
   cd "$folder"
-  cargo install --debug --locked --root git --git "file://$BATON_ROOT" baton
-  cargo install --debug --locked --root git --git "file://$BATON_ROOT" baton-plugin
-  PATH="$folder/git/bin" kubectl-baton --version
+  cargo install --locked --root git --git "file://$BATON_ROOT" baton
+  cargo install --locked --root git --git "file://$BATON_ROOT" baton-plugin
+  check_version "$folder/git/bin/baton"
+  check_version "$folder/git/bin/kubectl-baton"
 }
 
 # The crates are not on a registry, so the unpacked packages stand in for it.
@@ -31,8 +40,9 @@ install_from_packages() {
     name=${package##*/}
     patches+=(--config "patch.crates-io.$name.path='$(echo "$folder/source/$name"-[0-9]*)'")
   done
-  cargo install --debug --locked --root package "${patches[@]}" --path source/baton-[0-9]*
+  cargo install --locked --root package "${patches[@]}" --path source/baton-[0-9]*
   rm -r source
+  check_version "$folder/package/bin/baton"
 }
 
 package_chart() {

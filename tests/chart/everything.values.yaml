@@ -47,4 +47,5 @@ env: [{ name: RUST_BACKTRACE, value: "1" }]
 instances: {enabled: true}
 backups: {enabled: true}
 users: {enabled: true}
+proxy: {enabled: true}
 shards: 8

@@ -30,12 +30,15 @@ const NAME: &str = "kubectl-baton";
 /// Executable name by which kubectl finds the plugin's completion.
 const COMPLETER: &str = "kubectl_complete-baton";
 
+/// The version and the commit of both programs, for `--version`.
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("BATON_SOURCE"), ")");
+
 /// Inspect and operate the MySQL clusters that Baton manages.
 ///
 /// Exit codes: 0 success; 1 failure; 2 usage error; 3 refused, nothing was changed; 4 --timeout expired; 130
 /// interrupted by Ctrl-C. After 4 and 130, the requested action continues.
 #[derive(Debug, Parser)]
-#[command(name = NAME, bin_name = "kubectl baton", version, help_template = help::template())]
+#[command(name = NAME, bin_name = "kubectl baton", version = VERSION, help_template = help::template())]
 pub struct Plugin {
     #[command(flatten)]
     flags: ConnectionFlags,

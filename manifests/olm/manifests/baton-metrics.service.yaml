@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: baton
     app.kubernetes.io/name: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
   name: baton-metrics
 spec:
   clusterIP: None

@@ -6,7 +6,7 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/instance: baton
     app.kubernetes.io/name: baton
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-view: "true"

@@ -205,10 +205,10 @@ metadata:
       ]
     capabilities: Seamless Upgrades
     categories: Database
-    containerImage: localhost/baton:0.1.0
+    containerImage: localhost/baton:0.2.0
     description: Kubernetes operator that keeps MySQL replication clusters available
     operatorframework.io/suggested-namespace: baton
-  name: baton.v0.1.0
+  name: baton.v0.2.0
 spec:
   customresourcedefinitions:
     owned:
@@ -411,7 +411,7 @@ spec:
           app.kubernetes.io/component: operator
           app.kubernetes.io/instance: baton
           app.kubernetes.io/name: baton
-          app.kubernetes.io/version: "0.1.0"
+          app.kubernetes.io/version: "0.2.0"
         name: baton
         spec:
           replicas: 2
@@ -434,7 +434,7 @@ spec:
                 app.kubernetes.io/instance: baton
                 app.kubernetes.io/managed-by: kubectl
                 app.kubernetes.io/name: baton
-                app.kubernetes.io/version: "0.1.0"
+                app.kubernetes.io/version: "0.2.0"
             spec:
               affinity:
                 podAntiAffinity:
@@ -479,7 +479,7 @@ spec:
                   value: "[::]:8080"
                 - name: BATON_METRICS_ADDRESS
                   value: "[::]:9090"
-                image: localhost/baton:0.1.0
+                image: localhost/baton:0.2.0
                 imagePullPolicy: IfNotPresent
                 lifecycle:
                   preStop:
@@ -588,4 +588,4 @@ spec:
   minKubeVersion: "1.30.0"
   provider:
     name: Baton
-  version: "0.1.0"
+  version: "0.2.0"
