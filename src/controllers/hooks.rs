@@ -148,7 +148,10 @@ impl Hooks {
 
     /// Notifies the hook task that this process has just persisted `recovery`.
     pub(crate) fn recorded(&self, recovery: &Recovery) {
-        if !recovery.hooks.is_empty() {
+        // The watch can be faster than the response to the write, so the task of a finished recovery may already have
+        // ended. If it has not begun, `observe` starts it from the stored results.
+        let may_have_run = recovery.phase.finished() && !self.lock().contains_key(&recovery.record);
+        if !recovery.hooks.is_empty() && !may_have_run {
             self.follow(&recovery.record, recovery, None);
         }
     }

@@ -365,3 +365,21 @@ async fn failover_that_stays_blocked_sends_its_reason() {
     let job = wait_for_calls(&server, Verb::Create, 1).await;
     assert!(server.object("jobs", "default", &job).unwrap().to_string().contains("too few replicas"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn late_notice_of_a_finished_failover_repeats_no_hook() {
+    let (server, hooks) = Fixture::new().await.lead();
+    let begun = failover(&[Event::PostUnsuccessfulFailover]);
+    let refused = Recovery { phase: Phase::Refused, ..begun.clone() };
+    hooks.recorded(&begun);
+    hooks.recorded(&refused);
+    succeed(&server, &wait_for_calls(&server, Verb::Create, 1).await);
+    sleep(Duration::from_secs(10)).await;
+    hooks.observe(&Objects::default());
+    assert!(hooks.lock().is_empty());
+    let calls_for_jobs = || server.calls().iter().filter(|call| call.resource == "jobs").count();
+    let before = calls_for_jobs();
+    hooks.recorded(&refused);
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(calls_for_jobs(), before);
+}
