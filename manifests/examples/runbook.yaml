@@ -49,4 +49,4 @@ spec:
         http:
           secretName: chat
           url: $(secret.url)
-          body: '{"text": "$(BATON_VAR_BUSINESS_LINE) $(BATON_CLUSTER_NAME): $(BATON_EVENT) $(BATON_NEW_PRIMARY) $(BATON_MESSAGE)"}'
+          body: '{"text": "$(BATON_VAR_BUSINESS_LINE) $(BATON_CLUSTER_NAME): $(BATON_EVENT) $(BATON_ANALYSIS) $(BATON_OLD_PRIMARY) -> $(BATON_NEW_PRIMARY) $(BATON_MESSAGE)"}'

@@ -67,7 +67,9 @@ fn change_id(desired: &Desired, recovery: &Recovery) -> String {
 fn imagined(test: &Recovery, on: Event) -> Recovery {
     let test = &Recovery { message: "this is a test; the primary has not changed".to_owned(), ..test.clone() };
     match on {
-        Event::OnFailureDetection | Event::PreFailover | Event::PreSwitchover => test.clone(),
+        // A failover chooses its candidate after these events.
+        Event::OnFailureDetection | Event::PreFailover => Recovery { candidate: None, ..test.clone() },
+        Event::PreSwitchover => test.clone(),
         Event::PostUnsuccessfulFailover => Recovery { phase: Phase::Refused, ..test.clone() },
         _ => Recovery { phase: Phase::Succeeded, new_primary: Some(test.old_primary.clone()), ..test.clone() },
     }

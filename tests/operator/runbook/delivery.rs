@@ -112,12 +112,13 @@ async fn test_calls_only_the_named_hooks_and_an_unreachable_veto_can_pass() {
         { "name": "down", "events": ["PreSwitchover"], "failurePolicy": "Abort", "whenUnreachable": "Ignore", "http": http },
         site.hook("called", &["PostFailover"], "$(BATON_TEST) $(BATON_NEW_PRIMARY)"),
         site.hook("shown", &["PostFailover"], "hello $(BATON_CLUSTER)"),
+        site.hook("early", &["PreFailover"], "successor=$(BATON_NEW_PRIMARY)."),
         shell("script", &["PostFailover"], "Ignore", "exit 1"),
     ]);
     site.fixture.healthy("shop", &topology, &with(&hooks)).await;
     site.ready_jobs(2).await;
     let (passed, text) = site.plugin("hooks test shop --call called --timeout 2m").await;
-    assert_contains(&text, &["FAILED   down", "ok       script", "would send POST", "hello shop"]);
+    assert_contains(&text, &["FAILED   down", "ok       script", "would send POST", "hello shop", "successor=."]);
     assert_eq!((passed, site.received("/")), (false, vec![format!("true {}", topology.servers[0].addr())]));
     site.fixture.switch_over("there", json!({ "clusterName": "shop" })).await;
 }

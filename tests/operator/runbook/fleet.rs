@@ -90,7 +90,10 @@ async fn runbook_goes_from_the_inventory_to_the_chat_message() {
     pay.servers[0].crash().unwrap();
     let record = site.finished("pay-1-epoch-3").await;
     let new = record["newPrimary"].as_str().unwrap();
-    assert_contains(site.received("/chat").last().unwrap(), &[&format!("Retail Pay_1: PostFailover {new}")]);
+    assert_contains(
+        site.received("/chat").last().unwrap(),
+        &["Retail Pay_1: PostFailover DeadPrimary", &format!("-> {new}")],
+    );
     assert_eq!(platform.value("SELECT COUNT(*) FROM app.jobs").await.unwrap(), "4", "{record:#}");
     assert!(site.own_jobs().await.is_empty());
     let names = || ["a.db.example", "b.db.example"].map(|name| dns.records(name).concat());
