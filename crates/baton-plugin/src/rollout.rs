@@ -93,9 +93,9 @@ fn progress(cluster: &MysqlCluster, began: Timestamp, now: Timestamp) -> (String
     let Some((up_to_date, rollout)) = current.zip(instances::rollout(cluster)) else { return waiting() };
     let observed = restart_observed(cluster, rollout);
     match &rollout.problem {
-        // A problem from before a restart request may be the very one that the restart fixes. It counts only if it
-        // keeps the operator from picking up the request.
-        Some(problem) if observed || overdue.is_some() => {
+        // The user may just have fixed the problem, with a restart, a Secret or an upgrade of the chart.
+        Some(problem) if overdue.is_none() => (format!("last reported: {}", instances::problem(problem)), None),
+        Some(problem) => {
             (format!("the rollout of {name} is blocked: {}", instances::problem(problem)), Some(CommandOutcome::Failed))
         }
         _ if !observed && rollout.progress.is_none() => waiting(),

@@ -50,19 +50,18 @@ async fn restart_that_is_never_picked_up_times_out() {
 
 #[test]
 fn status_of_an_older_generation_ends_nothing() {
+    let later = now() + SignedDuration::from_mins(1);
     for (mut object, outcome) in [(managed(), CommandOutcome::Done), (blocked(), CommandOutcome::Failed)] {
-        assert_eq!(progress(&cluster(object.clone()), now(), now()).1, Some(outcome));
+        assert_eq!(progress(&cluster(object.clone()), now(), later).1, Some(outcome));
         object["metadata"]["generation"] = json!(3);
-        assert_eq!(progress(&cluster(object), now(), now()).1, None);
+        assert_eq!(progress(&cluster(object), now(), later).1, None);
     }
 }
 
 #[test]
-fn earlier_problem_fails_a_restart_only_if_the_request_is_not_picked_up() {
-    let mut object = blocked();
-    object["metadata"]["annotations"] = json!({ ANNOTATION_RESTART: "1" });
-    let object = cluster(object);
-    assert_eq!(progress(&object, now(), now()).1, None);
+fn earlier_problem_fails_a_rollout_only_if_it_lasts() {
+    let object = cluster(blocked());
+    assert_eq!(progress(&object, now(), now()), ("last reported: ImagePullFailed: no such image".to_owned(), None));
     let line = "the rollout of shop is blocked: ImagePullFailed: no such image".to_owned();
     assert_eq!(progress(&object, now(), now() + SignedDuration::from_mins(1)), (line, Some(CommandOutcome::Failed)));
 }
