@@ -135,6 +135,9 @@ fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition>
     let conditions = CHECKED_CONDITIONS.into_iter().filter_map(move |kind| condition(cluster, kind));
     let applies = |it: &Condition| !Reason::Asynchronous.is(&it.reason) && it.reason != "Standby";
     let conditions = conditions.filter(move |failed| failed.status != "True" && applies(failed));
+    // Only `Ready` says why no primary is known.
+    let lacks_primary = condition(cluster, "FailoverReady").is_some_and(|it| Reason::NoPrimary.is(&it.reason));
+    let conditions = condition(cluster, "Ready").filter(|_| lacks_primary).into_iter().chain(conditions);
     let conditions = conditions.chain(condition(cluster, STANDBY_READY).filter(|it| it.status == "False"));
     let conditions =
         conditions.chain(condition(cluster, "Replicating").filter(|it| Reason::NotReplicating.is(&it.reason)));
@@ -331,6 +334,15 @@ mod tests {
         set(&mut stalled, "Stalled", "True", "ServiceOptionsRefused", "invalid range");
         let (text, passed) = examine(&cluster(stalled), &PodNames::default(), now());
         assert!(!passed && text.contains("invalid range"), "{text}");
+    }
+
+    #[test]
+    fn cluster_without_a_primary_shows_why_its_servers_do_not_respond() {
+        let mut silent = healthy();
+        set(&mut silent, "Ready", "False", "NoAnswer", "no response within the timeout");
+        set(&mut silent, "FailoverReady", "False", "NoPrimary", "Baton has not identified a primary");
+        let (text, passed) = examine(&cluster(silent), &PodNames::default(), now());
+        assert!(!passed && text.contains("no response within the timeout"), "{text}");
     }
 
     #[test]

@@ -105,7 +105,7 @@ pub(super) async fn assert_copied(lab: &Lab, copied: &Copied) {
 
     let notes = copied.notes.join("\n");
     for expected in
-        ["rdsadmin@localhost", "boss@% did not get SUPER,", "boss@% did not get GRANT SELECT ON `left_out`.`t`"]
+        ["rdsadmin@localhost", "boss@% does not get SUPER,", "boss@% does not get GRANT SELECT ON `left_out`.`t`"]
     {
         assert!(notes.contains(expected), "{notes}");
     }

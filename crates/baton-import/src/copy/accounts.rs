@@ -90,7 +90,7 @@ impl<'a> Grants<'a> {
             }
             if !dropped.is_empty() {
                 notes.push(format!(
-                    "{name} did not get {}, which Baton reserves or the target lacks",
+                    "{name} does not get {}, which Baton reserves or the target lacks",
                     dropped.join(", ")
                 ));
             }
@@ -122,7 +122,7 @@ impl<'a> Grants<'a> {
         }
         for (name, statement) in self.pending {
             let granted = split_unquoted(&statement, " TO ").map_or(statement.as_str(), |(granted, _)| granted);
-            self.notes.push(format!("{name} did not get {granted}, because the target lacks the object"));
+            self.notes.push(format!("{name} does not get {granted}, because the target lacks the object"));
         }
         Ok(self.notes)
     }

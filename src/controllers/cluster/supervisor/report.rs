@@ -168,7 +168,7 @@ impl StatusReporter {
     fn check_obstacles(&self, engine: &Engine, readiness: &mut Readiness) {
         if let Some(veto) = engine.hooks.veto().filter(|_| readiness.begins()) {
             (readiness.ready, readiness.reason) = (false, Reason::HookRefuses.name());
-            readiness.message = format!("the last attempt was {veto}; Baton keeps trying");
+            readiness.message = format!("the last attempt was {veto}; Baton tries again every 30 s");
         }
         let (service, other) =
             (self.failed.as_ref().map(|(it, _)| it), engine.routes.write_problem(&engine.spec.borrow()));
