@@ -38,7 +38,7 @@ pub(super) async fn follow_until_done(
     let (access, now) = (session.access.clone(), session.terminal.now);
     let (began, last) = (now(), RefCell::new(String::new()));
     let poll = || async {
-        let (line, ended) = progress(&access.get(name).await?, began, now());
+        let (line, ended) = progress(&access.get(name).await?, began, now(), wait.timeout);
         let changed = last.replace(line.clone()) != line;
         let line = changed.then(|| format!("{}  {line}", now().strftime("%H:%M:%SZ")));
         Ok(Progress { lines: line.into_iter().collect(), ended })
@@ -85,16 +85,24 @@ pub(super) async fn annotate(session: &Session, name: &str, annotation: &str) ->
 }
 
 /// Describes the rollout in one line, and returns its outcome once it has ended. The wait started at `began`.
-fn progress(cluster: &MysqlCluster, began: Timestamp, now: Timestamp) -> (String, Option<CommandOutcome>) {
+fn progress(
+    cluster: &MysqlCluster,
+    began: Timestamp,
+    now: Timestamp,
+    timeout: Option<Duration>,
+) -> (String, Option<CommandOutcome>) {
     let name = cluster.name_any();
     let overdue = pickup_warning(Some(began), now);
     let waiting = || (overdue.clone().unwrap_or_else(|| "waiting for the operator".to_owned()), None);
     let current = condition(cluster, UP_TO_DATE).filter(|it| it.observed_generation >= cluster.metadata.generation);
     let Some((up_to_date, rollout)) = current.zip(instances::rollout(cluster)) else { return waiting() };
     let observed = restart_observed(cluster, rollout);
+    // A blocked rollout exits as failed, not as timed out, however short the timeout is.
+    let last_second = timeout.is_some_and(|it| now.duration_since(began).unsigned_abs() + Duration::from_secs(1) >= it);
+    let final_problem = overdue.is_some() || observed && last_second;
     match &rollout.problem {
         // The user may just have fixed the problem, with a restart, a Secret or an upgrade of the chart.
-        Some(problem) if overdue.is_none() => (format!("last reported: {}", instances::problem(problem)), None),
+        Some(problem) if !final_problem => (format!("last reported: {}", instances::problem(problem)), None),
         Some(problem) => {
             (format!("the rollout of {name} is blocked: {}", instances::problem(problem)), Some(CommandOutcome::Failed))
         }

@@ -52,18 +52,35 @@ async fn restart_that_is_never_picked_up_times_out() {
 fn status_of_an_older_generation_ends_nothing() {
     let later = now() + SignedDuration::from_mins(1);
     for (mut object, outcome) in [(managed(), CommandOutcome::Done), (blocked(), CommandOutcome::Failed)] {
-        assert_eq!(progress(&cluster(object.clone()), now(), later).1, Some(outcome));
+        assert_eq!(progress(&cluster(object.clone()), now(), later, None).1, Some(outcome));
         object["metadata"]["generation"] = json!(3);
-        assert_eq!(progress(&cluster(object), now(), later).1, None);
+        assert_eq!(progress(&cluster(object), now(), later, None).1, None);
     }
 }
 
 #[test]
 fn earlier_problem_fails_a_rollout_only_if_it_lasts() {
     let object = cluster(blocked());
-    assert_eq!(progress(&object, now(), now()), ("last reported: ImagePullFailed: no such image".to_owned(), None));
+    let after = |seconds| progress(&object, now(), now() + SignedDuration::from_secs(seconds), Some(LIMIT));
+    assert_eq!(after(0), ("last reported: ImagePullFailed: no such image".to_owned(), None));
     let line = "the rollout of shop is blocked: ImagePullFailed: no such image".to_owned();
-    assert_eq!(progress(&object, now(), now() + SignedDuration::from_mins(1)), (line, Some(CommandOutcome::Failed)));
+    assert_eq!(after(11), (line, Some(CommandOutcome::Failed)));
+}
+
+#[test]
+fn problem_fails_a_rollout_before_a_short_timeout() {
+    let mut restarted = blocked();
+    restarted["metadata"]["annotations"] = json!({ ANNOTATION_RESTART: "1" });
+    let outcome = |object: &Value, waited_s, timeout_s| {
+        let later = now() + SignedDuration::from_secs(waited_s);
+        progress(&cluster(object.clone()), now(), later, Some(Duration::from_secs(timeout_s))).1
+    };
+    assert_eq!(outcome(&blocked(), 0, 1), Some(CommandOutcome::Failed));
+    assert_eq!(outcome(&blocked(), 3, 5), None);
+    assert_eq!(outcome(&blocked(), 4, 5), Some(CommandOutcome::Failed));
+    // The operator has not seen the restart, which may fix the problem.
+    assert_eq!(outcome(&restarted, 4, 5), None);
+    assert_eq!(outcome(&restarted, 11, 60), Some(CommandOutcome::Failed));
 }
 
 #[tokio::test]
