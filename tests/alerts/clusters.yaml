@@ -75,6 +75,25 @@ tests:
           - { labels: '{cluster="prod/shop", alertname="BatonNotFailoverReady"}', value: 1 }
           - { labels: '{cluster="prod/typo", alertname="BatonClusterNotServed"}', value: 1 }
 
+  - name: an obstacle that only the leader sees fires an alert, and an operator replica that sees no primary does not
+    interval: 1m
+    input_series:
+      - { series: 'baton_cluster_condition{cluster="prod/veto",type="Automatic",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/veto",type="Ready",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/veto",type="FailoverReady",instance="a"}', values: '0x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/veto",type="Ready",instance="b"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/veto",type="FailoverReady",instance="b"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/far",type="Automatic",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/far",type="Ready",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/far",type="FailoverReady",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/far",type="Ready",instance="b"}', values: '0x30' }
+      - { series: 'baton_cluster_condition{cluster="prod/far",type="FailoverReady",instance="b"}', values: '0x30' }
+    promql_expr_test:
+      - expr: count by (cluster, alertname) (ALERTS{alertstate="firing",cluster!=""})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{cluster="prod/veto", alertname="BatonNotFailoverReady"}', value: 1 }
+
   - name: a replica that stays far behind is told once, whoever sees it
     interval: 1m
     input_series:

@@ -833,11 +833,11 @@ groups:
       summary: "{{ $labels.cluster }}: Baton cannot apply the MysqlCluster as configured."
   - alert: BatonNotFailoverReady
     expr: >-
-      max by (cluster) (baton_cluster_condition{type="FailoverReady"}) == 0 and on
-      (cluster) max by (cluster) (baton_cluster_condition{type="Automatic"}) == 1 and on
-      (cluster) max by (cluster) (baton_cluster_condition{type="Ready"}) == 1 unless on
-      (cluster) (max by (cluster) (baton_instances{state="desired"}) == 1 and on
-      (cluster) max by (cluster) (baton_cluster_servers) == 1)
+      max by (cluster) (baton_cluster_condition{type="FailoverReady"} == 0 and
+      ignoring (type) baton_cluster_condition{type="Ready"} == 1) and on (cluster) max by
+      (cluster) (baton_cluster_condition{type="Automatic"}) == 1 unless on (cluster) (max
+      by (cluster) (baton_instances{state="desired"}) == 1 and on (cluster) max by
+      (cluster) (baton_cluster_servers) == 1)
     for: 10m
     labels:
       severity: warning

@@ -138,10 +138,11 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonNotFailoverReady",
         severity: Severity::Major,
         hold: "10m",
+        // Only the leader runs hooks and updates routes, so one operator replica that sees a healthy primary is enough.
         expr: concat!(
-            r#"max by (cluster) (baton_cluster_condition{type="FailoverReady"}) == 0 "#,
+            r#"max by (cluster) (baton_cluster_condition{type="FailoverReady"} == 0 "#,
+            r#"and ignoring (type) baton_cluster_condition{type="Ready"} == 1) "#,
             r#"and on (cluster) max by (cluster) (baton_cluster_condition{type="Automatic"}) == 1 "#,
-            r#"and on (cluster) max by (cluster) (baton_cluster_condition{type="Ready"}) == 1 "#,
             r#"unless on (cluster) (max by (cluster) (baton_instances{state="desired"}) == 1 "#,
             "and on (cluster) max by (cluster) (baton_cluster_servers) == 1)"
         ),

@@ -63,9 +63,15 @@ fn outcomes(of: &str) -> [Panel; 3] {
     ]
 }
 
+/// Returns the aggregation that merges a condition across operator replicas. Only the leader runs hooks and
+/// updates routes, so the others can miss an obstacle to a failover.
+fn merge(kind: &str) -> &'static str {
+    if kind == "FailoverReady" { "min" } else { "max" }
+}
+
 /// Returns the query for one condition of every cluster, merged across operator replicas.
 fn condition(kind: &str) -> String {
-    format!("max by (cluster) (baton_cluster_condition{{type=\"{kind}\"}})")
+    format!("{} by (cluster) (baton_cluster_condition{{type=\"{kind}\"}})", merge(kind))
 }
 
 /// Returns the panels of the dashboard for all clusters.
@@ -182,7 +188,7 @@ fn health(of: &str) -> Vec<Panel> {
 pub(super) fn one() -> Vec<Panel> {
     let of = "{cluster=\"$cluster\"}";
     let condition_panel = |title, description, kind| {
-        let query = format!("max(baton_cluster_condition{{cluster=\"$cluster\",type=\"{kind}\"}})");
+        let query = format!("{}(baton_cluster_condition{{cluster=\"$cluster\",type=\"{kind}\"}})", merge(kind));
         Panel { title, description, kind: Kind::Condition, size: (4, 4), queries: vec![(query, "")] }
     };
     let number = |title, description, metric| Panel {
@@ -192,6 +198,10 @@ pub(super) fn one() -> Vec<Panel> {
         size: (4, 4),
         queries: vec![(format!("max({metric}{of})"), "")],
     };
+    let conditions = format!(
+        "min by (type) (baton_cluster_condition{{cluster=\"$cluster\",type=\"FailoverReady\"}}) \
+         or max by (type) (baton_cluster_condition{of})"
+    );
     let mut panels = vec![
         condition_panel("Ready", "Clients can write to the primary.", "Ready"),
         condition_panel("Ready for failover", "Baton could fail over if the primary failed now.", "FailoverReady"),
@@ -205,7 +215,7 @@ pub(super) fn one() -> Vec<Panel> {
             description: "The conditions of the MysqlCluster.",
             kind: Kind::Timeline,
             size: (24, 8),
-            queries: vec![(format!("max by (type) (baton_cluster_condition{of})"), "{{type}}")],
+            queries: vec![(conditions, "{{type}}")],
         },
     ];
     panels.extend(health(of));
