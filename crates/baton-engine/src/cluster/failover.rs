@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Backoff after an automatic failover that promoted no server, in milliseconds.
-const RETRY_MS: u64 = 30_000;
+pub const RETRY_MS: u64 = 30_000;
 /// Backoff after the API server forbade creating a MysqlFailover record, in milliseconds. It is short because an API
 /// server that has just started may not have loaded its RBAC rules yet.
 const FORBIDDEN_MS: u64 = 5000;

@@ -34,6 +34,7 @@ use crate::{
             status::{ClusterView, Quarantined},
         },
     },
+    engine::cluster::RETRY_MS,
     mysql::dialect::quarantine,
     telemetry::event::{Event, analysis::AnalysisChanged, cluster::ClusterViewChanged, quarantine::QuarantineChanged},
 };
@@ -168,7 +169,7 @@ impl StatusReporter {
     fn check_obstacles(&self, engine: &Engine, readiness: &mut Readiness) {
         if let Some(veto) = engine.hooks.veto().filter(|_| readiness.begins()) {
             (readiness.ready, readiness.reason) = (false, Reason::HookRefuses.name());
-            readiness.message = format!("the last attempt was {veto}; Baton tries again every 30 s");
+            readiness.message = format!("the last attempt was {veto}; Baton tries again every {} s", RETRY_MS / 1000);
         }
         let (service, other) =
             (self.failed.as_ref().map(|(it, _)| it), engine.routes.write_problem(&engine.spec.borrow()));
