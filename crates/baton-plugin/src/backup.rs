@@ -103,3 +103,23 @@ pub(crate) async fn repository_command(
     kubectl.arg("repository").args(arguments);
     Ok(kubectl)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::tests::now;
+
+    #[test]
+    fn restore_of_a_table_prints_its_warning_and_succeeds() {
+        let message = "restored app.orders; warning: the archive may lack changes after 2026-01-01T00:00:00Z";
+        let backup = json!({
+            "metadata": { "name": "shop-1" },
+            "spec": { "clusterName": "shop", "restoreOnly": { "database": "app", "into": "restored" } },
+            "status": { "phase": "Succeeded", "message": message, "testOnly": true },
+        });
+        let expected = Progress { lines: vec![format!("Succeeded: {message}")], ended: Some(CommandOutcome::Done) };
+        assert_eq!(progress(&serde_json::from_value(backup).unwrap(), now()), expected);
+    }
+}

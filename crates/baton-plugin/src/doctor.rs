@@ -127,8 +127,8 @@ fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
     analyses.chunk_by(|one, next| one.code == next.code)
 }
 
-/// Returns the `FailoverReady` and `Durable` conditions that are not `True`, `Replicating` if a replica is broken, and
-/// `UpToDate` if the rollout is blocked. On a standby, `StandbyReady` takes the place of the first two.
+/// Returns the conditions that count as problems. On a standby, `StandbyReady` takes the place of `FailoverReady` and
+/// `Durable`.
 fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
     // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
     // reports that it is off.

@@ -147,5 +147,7 @@ mod tests {
         for failover in [json!({ "oldPrimary": "Fence" }), json!({ "rebuild": "Never" })] {
             assert_eq!(obstacle(true, failover), Some("spec.failover keeps the data of an old primary"));
         }
+        let export = json!({ "export": { "volumeClaimName": "lost" } });
+        assert_eq!(obstacle(true, export), Some("spec.failover.export needs a running server"));
     }
 }
