@@ -55,6 +55,9 @@ impl Node {
         kubectl(&["apply", "--server-side", "-f", &file("servers")]).await;
         kubectl(&["rollout", "status", "statefulset/db", "--timeout=180s"]).await;
         kubectl(&["apply", "--server-side", "-f", &file("cluster")]).await;
+        // The status may be that of an earlier installation. A new generation makes the test wait for the current leader.
+        let generation = cluster().await["metadata"]["generation"].as_u64().unwrap();
+        keep_records(100 + u32::try_from(generation).unwrap()).await;
         node.healthy().await;
         node
     }
