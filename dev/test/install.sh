@@ -18,7 +18,13 @@ check_version() {
   [[ $printed == *" (${commit:0:12})" ]] || die "$1 --version does not name the commit $commit: $printed"
 }
 
+# Cargo does not notice that a Git URL or a package has new content, and would install the programs of an earlier commit.
+forget_earlier_build() {
+  rm -rf "$CARGO_TARGET_DIR"/release/.fingerprint/baton-*
+}
+
 install_from_git() {
+  forget_earlier_build
   cd "$folder"
   cargo install --locked --root git --git "file://$BATON_ROOT" baton
   cargo install --locked --root git --git "file://$BATON_ROOT" baton-plugin
@@ -29,6 +35,7 @@ install_from_git() {
 # The crates are not on a registry, so the unpacked packages stand in for it.
 install_from_packages() {
   local package name patches=()
+  forget_earlier_build
   rm -rf "$CARGO_TARGET_DIR/package"
   git clone --quiet . "$folder/clone"
   (cd "$folder/clone" && cargo package --workspace --no-verify)
