@@ -42,11 +42,27 @@ fn purges_and_backups_go_on_during_a_throttled_clone() {
     cluster.wait("the same range", is_protected);
     cluster.assert_no_row_is_lost();
 
-    cluster.case("the restore of a table gives up on a volume that is almost full, and cleans up");
-    cluster.on_volume(&primary, &["rm", "filler"]);
-    fill(&cluster, &primary, 96);
+    cluster.case("the restore of a table does not start on a volume that is almost full");
+    fill_after_the_purge(&cluster, &primary);
     let error =
         plugin(&cluster, &["restore-table", "shop", "app.ballast", "--time", &jiff::Timestamp::now().to_string()]);
-    assert!(error.as_ref().is_err_and(|error| error.contains("is almost full")), "{error:?}");
+    let is_refusal = |error: &String| error.contains("is almost full") && !error.contains("starting the Job");
+    assert!(error.as_ref().is_err_and(is_refusal), "{error:?}");
     cluster.wait_everywhere("SHOW DATABASES LIKE '%restore%'", "");
+}
+
+/// Fills the volume once so that Baton purges the large binary logs, and then again so that it stays full.
+fn fill_after_the_purge(cluster: &Cluster, name: &str) {
+    let is_full = || cluster.instance(name)["volumeUsedPercent"].as_u64() >= Some(95);
+    let log_bytes = || -> u64 {
+        let logs = cluster.sql(name, "SHOW BINARY LOGS");
+        logs.lines().map(|log| log.split('\t').nth(1).unwrap().parse::<u64>().unwrap()).sum()
+    };
+    cluster.on_volume(name, &["rm", "filler"]);
+    fill(cluster, name, 96);
+    until("the purge", || ensure(log_bytes() < 8 << 20, "large binary logs exist"));
+    cluster.on_volume(name, &["rm", "filler"]);
+    cluster.wait_equal("free space", &false, is_full);
+    fill(cluster, name, 97);
+    cluster.wait_equal("a full volume", &true, is_full);
 }

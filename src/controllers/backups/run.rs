@@ -177,11 +177,14 @@ fn apply_cluster_state(cluster: &MysqlCluster, status: &mut MysqlBackupStatus) {
         status.message = format!("{clone}; {}", status.message);
     }
     let is_writing = status.phase == BackupPhase::Running && status.message.contains(COPYING_BACK);
-    if let Some(name) = assignment::full_volume(cluster).filter(|_| is_writing) {
-        status.phase = BackupPhase::Failed;
-        status.message =
-            format!("the volume of {name} is almost full; increase spec.instances.storage.size, and restore again");
+    if let Some(why) = lack_of_room(cluster).filter(|_| is_writing) {
+        (status.phase, status.message) = (BackupPhase::Failed, why);
     }
+}
+
+fn lack_of_room(cluster: &MysqlCluster) -> Option<String> {
+    let name = assignment::full_volume(cluster)?;
+    Some(format!("the volume of {name} is almost full; increase spec.instances.storage.size, and restore again"))
 }
 
 /// Deletes the Job of a failed or stuck backup, to free its volume, which is sized for a full copy of the data.
@@ -207,6 +210,12 @@ async fn start(
     task: &Task,
     context: Result<&Context<'_>, &Problem>,
 ) -> Result<(BackupPhase, String), CallError> {
+    // The copy could use up the remaining space before the next pass stops it.
+    if let (Task::Restore(_), Ok(context)) = (task, context)
+        && let Some(why) = lack_of_room(context.builder.cluster)
+    {
+        return Ok((BackupPhase::Failed, why));
+    }
     let clones = *task == Task::Backup;
     let why = match context {
         Err(problem) => problem.message.clone(),
@@ -335,6 +344,21 @@ mod tests {
         {
             assert_eq!(conclude(job, ended), (Some(BackupPhase::Failed), None));
         }
+    }
+
+    #[test]
+    fn volume_that_fills_up_stops_only_the_copy_to_the_primary() {
+        let phase_at = |percent: u8, message: &str| {
+            let instance = serde_json::json!({ "name": "shop-2", "membership": "Member", "state": "Running", "volumeUsedPercent": percent });
+            let cluster = serde_json::json!({ "metadata": {}, "spec": {}, "status": { "instances": [instance] } });
+            let mut status =
+                MysqlBackupStatus { phase: BackupPhase::Running, message: message.to_owned(), ..Default::default() };
+            apply_cluster_state(&serde_json::from_value(cluster).unwrap(), &mut status);
+            status.phase
+        };
+        assert_eq!(phase_at(95, COPYING_BACK), BackupPhase::Failed);
+        assert_eq!(phase_at(94, COPYING_BACK), BackupPhase::Running);
+        assert_eq!(phase_at(95, "opening the repository"), BackupPhase::Running);
     }
 
     #[test]
