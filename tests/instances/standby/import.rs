@@ -206,10 +206,13 @@ fn skips_statements(cluster: &Cluster, source: &Source) {
 /// Returns an instance whose manager is frozen, so that its volume does not learn of the promotion.
 fn promotes(cluster: &Cluster, source: &Source) -> String {
     cluster.case("the source stops and resumes its writes while the operator is down");
-    let compared = standby(cluster)["compared"].take();
+    // Two comparisons can end in the same second, so the number of rows tells them apart.
+    let compared_rows = || text(&standby(cluster)["compared"]).split_once(" were equal").unwrap().0.to_owned();
+    let before = compared_rows();
+    source.sql("INSERT INTO app.legacy (id) VALUES (1)");
     plugin(cluster, &["promote", "shop", "--no-wait"]).unwrap();
     cluster.wait_for_reason(READY, "SourceWritable");
-    assert_ne!(standby(cluster)["compared"], compared, "with skipDatabases, the data is compared again");
+    assert_ne!(compared_rows(), before, "with skipDatabases, the data is compared again");
     let head = head(cluster);
     pair::scale_operator(cluster, 0);
     source.sql("SET GLOBAL read_only = ON");
