@@ -7,6 +7,7 @@ mod benchmark;
 mod comparison;
 mod continuity;
 mod faults;
+mod fence;
 mod lab;
 mod link;
 mod manager;

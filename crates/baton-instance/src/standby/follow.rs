@@ -13,7 +13,7 @@ use baton_core::{
     },
 };
 use baton_mysql::{
-    dialect::instance::standby::LOCAL,
+    dialect::instance::standby::{BEING_FENCED, LOCAL},
     last_commits::LastCommits,
     local::{OLDEST, SqlError, first},
 };
@@ -223,6 +223,10 @@ impl Follower {
         }
         self.running = None;
         let route = route.map_err(Failure::Blocked)?;
+        // The fence kills this manager's sessions, and a KILL during START REPLICA can deadlock the server.
+        if !manager.query(BEING_FENCED).await?.is_empty() {
+            return Ok(None);
+        }
         match (route, &round.order.server) {
             (Some(Route::Replication), Some(login)) => {
                 let filter = round.order.import.as_ref().map(import::filter);

@@ -42,6 +42,10 @@ pub const LAST_APPLIED: &str = "SELECT LAST_APPLIED_TRANSACTION, \
 pub const LOCAL: &str = "SELECT @@global.read_only AND NOT EXISTS (SELECT 1 FROM \
     performance_schema.replication_connection_configuration WHERE CHANNEL_NAME = ''), @@global.gtid_executed";
 
+/// Returns a row if the operator is fencing the server, or is about to.
+pub const BEING_FENCED: &str =
+    "SELECT 1 FROM DUAL WHERE @@global.offline_mode OR @@global.rpl_semi_sync_source_enabled";
+
 /// Returns a row if the server is writable, or still waits to become read-only (M4).
 pub const WRITABLE: &str = "SELECT 1 FROM DUAL WHERE NOT (@@global.read_only AND @@global.super_read_only)";
 /// Lists the XA transactions that are open and not yet prepared.
