@@ -24,6 +24,7 @@ use baton::{
         series::Series,
         snapshot::policy,
         topology::{Options, Topology},
+        wait::{ensure, until},
     },
 };
 use tokio::time::sleep;
@@ -93,6 +94,15 @@ impl Driver {
         panic!("semi-sync actions did not converge: {:?}", self.done);
     }
 
+    /// Runs planned actions until semi-sync is durable. A replica connects some time after its action has ended.
+    async fn settle_until_durable(&mut self) {
+        until("durable semi-sync", async || {
+            assert_eq!(self.settle().await, None);
+            ensure(self.state() == DURABLE, format!("{:?} after {:?}", self.state(), self.done))
+        })
+        .await;
+    }
+
     fn state(&self) -> (Option<bool>, &'static str) {
         let answer = durable(&self.snapshot, &self.policy).unwrap();
         (answer.value, answer.reason)
@@ -121,8 +131,7 @@ async fn semi_sync_is_enabled_and_manual_changes_are_reverted(series: Series) {
     let [stop, start] = ["STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD"].map(|text| series.words(text));
     let mut driver = Driver::new(series, 3, 1).await;
     assert_eq!(driver.state().0, Some(false));
-    assert_eq!(driver.settle().await, None);
-    assert_eq!(driver.state(), DURABLE, "{:?}", driver.done);
+    driver.settle_until_durable().await;
     let first = |what: &str| driver.done.iter().position(|done| done.starts_with(what)).unwrap();
     assert!(first("record") < first("Acknowledge") && first("Acknowledge") < first("LosslessSemiSync"));
     assert!(driver.source().lossless(), "{:?}", driver.source());
@@ -139,9 +148,8 @@ async fn semi_sync_is_enabled_and_manual_changes_are_reverted(series: Series) {
         driver.probe().await;
         assert_eq!(driver.state(), (Some(false), reason));
         let started = Instant::now();
-        assert_eq!(driver.settle().await, None);
+        driver.settle_until_durable().await;
         println!("{series:?}: {change}: reverted in {:?}", started.elapsed());
-        assert_eq!(driver.state(), DURABLE, "{change}");
     }
     driver.writes(2).await;
     // Server 3 is not one of the two selected semi-sync replicas.
@@ -162,8 +170,7 @@ async fn semi_sync_is_enabled_and_manual_changes_are_reverted(series: Series) {
     sleep(Duration::from_millis(300)).await;
     assert_eq!(driver.settle().await, None);
     driver.writes(4).await;
-    assert_eq!(driver.settle().await, None);
-    assert_eq!(driver.state(), DURABLE, "{:?}", driver.done);
+    driver.settle_until_durable().await;
     // The other replica stays as the user stopped it, because commits do not need it.
     let [primary, semi_sync_replica, ..] = driver.topology.servers.as_slice() else { unreachable!() };
     driver.topology.caught_up(semi_sync_replica, primary).await.unwrap();
@@ -220,8 +227,7 @@ async fn semi_sync_is_not_enabled_with_too_few_replicas() {
     assert!(!driver.source().enabled);
     driver.writes(1).await;
     driver.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
-    assert_eq!(driver.settle().await, None);
-    assert_eq!(driver.state(), DURABLE);
+    driver.settle_until_durable().await;
     let ackers = BTreeSet::from([driver.addr(1)]);
     let written = Membership { source: driver.addr(0), acks: 1, ackers, uuids: [].into() };
     assert_eq!(driver.snapshot.ledger.written, Some(written));
