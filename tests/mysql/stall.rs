@@ -14,7 +14,7 @@ use baton::{
         observation::{Commits, ProbeResult},
     },
     engine::ports::Servers,
-    mysql::{canary::Canary, execute::MysqlServers},
+    mysql::canary::Canary,
     on_series,
     testing::{
         disk::{Disk, Frozen},
@@ -28,7 +28,7 @@ use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 use super::{
     probes::{Watched, pace},
-    setup::{clock, options},
+    setup::options,
 };
 
 /// Starts a writable server on a dedicated disk.
@@ -79,6 +79,8 @@ async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     .await
     .unwrap();
     assert!(watched.until(|look| commits(look).is_some()).await.0.is_ok_and(|seen| seen.settings.writable()));
+    // The operator also connects in advance. The first probe of an action can need the disk.
+    watched.servers.warm(server.addr(), 60_000).await.unwrap();
 
     let frozen = disk.freeze().unwrap();
     let (first, took, gap) = watched.until(hang).await;
@@ -90,10 +92,8 @@ async fn disk_stall_is_detected_and_fencing_confirms_no_commit(series: Series) {
     let counts = [Series::Mysql80, Series::Mysql97].contains(&series);
     assert_eq!(commits(&next).unwrap().binlog_writes.is_some(), counts, "{series:?}");
 
-    let (_sender, receiver) = watch::channel(Arc::new(options()));
-    let acts = MysqlServers::new(receiver, clock());
     let began = Instant::now();
-    let fenced = acts.act(server.addr(), Action::Fence, 3000).await;
+    let fenced = watched.servers.act(server.addr(), Action::Fence, 3000).await;
     if series.version().has_offline_mode() {
         let seen = fenced.unwrap();
         assert!(seen.settings.offline_mode && !seen.settings.writable(), "{:?}", seen.settings);
