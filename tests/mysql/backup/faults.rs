@@ -196,7 +196,8 @@ async fn damaged_backup_falls_back_to_an_older_one_and_a_damaged_archive_fails_t
 #[tokio::test]
 async fn backup_uses_the_primary_while_a_long_clone_occupies_the_replica() {
     let lab = Lab::start(Series::Mysql84, None).await;
-    lab.insert_noise(200).await;
+    // MySQL copies as much as 200 MiB before the rate applies. The rest must take minutes.
+    lab.insert_noise(400).await;
     let slow = lab.job(&["--rate-mib=1"]);
     let is_copying = |step: &String| step.starts_with("cloning ") && !step.ends_with(": 0%");
     println!("{}", until("the first copied bytes", async || slow.assign(&lab).await.filter(is_copying)).await);
