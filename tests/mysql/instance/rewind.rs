@@ -315,10 +315,16 @@ async fn spin(condition: impl Fn() -> bool) {
 
 impl Primary {
     async fn kill_container(&mut self) {
-        self.pod.process.kill().unwrap();
         let file = format!("{}/my.cnf|{0}/rewind.cnf", self.pod.path("run").display());
+        let servers = run("pgrep", &["-f", &file]).unwrap_or_default();
+        self.pod.process.kill().unwrap();
         // A server that was started a moment ago does not die with its parent yet.
         until("the end of mysqld", async || run("pkill", &["-KILL", "-f", &file]).err()).await;
+        // An exiting process loses its command line before it releases its locks.
+        for pid in servers.split_whitespace() {
+            let threads = || run("ps", &["-L", "-o", "stat=", "-p", pid]).unwrap_or_default();
+            until("the exit of mysqld", async || threads().lines().all(|it| it.starts_with('Z')).then_some(())).await;
+        }
     }
 
     /// Orders a rewind, and freezes the manager at one of the [`STEPS`].
