@@ -209,7 +209,9 @@ async fn anything_else_is_kept(series: Series) {
         primary.assert_kept(report, "is not a plain change").await;
     }
 
-    primary.wait_in("CREATE TABLE app.unconverted (n INT NOT NULL) ENGINE CSV", &CHANGES[..2]).await;
+    // The manager converts CSV tables in the background, but this one has too many columns for InnoDB.
+    let columns = Vec::from_iter((0..1100).map(|number| format!("c{number} INT NOT NULL"))).join(", ");
+    primary.wait_in(&format!("CREATE TABLE app.unconverted ({columns}) ENGINE CSV"), &CHANGES[..2]).await;
     primary.pod.signal_server("-KILL");
     let report = primary.rewind().await;
     primary.assert_kept(report, "is a CSV table").await;
