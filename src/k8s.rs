@@ -20,12 +20,8 @@ pub(crate) mod watches;
 pub(crate) mod write_metrics;
 
 #[doc(inline)]
-pub use baton_client::{apply, client, conditions, deadline, requests};
+pub use baton_client::{apply, changes, client, conditions, deadline, registrations, requests};
 pub(crate) use baton_client::{names, restored};
-
-pub use crate::compat::client::{changes, registrations};
-#[doc(hidden)]
-pub use crate::compat::k8s_paths::*;
 
 use std::sync::LazyLock;
 

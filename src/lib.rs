@@ -36,12 +36,14 @@
 //! ```
 
 #[doc(inline)]
-pub use {baton_api as api, baton_backup as backup, baton_core as core, baton_engine as engine, baton_mysql as mysql};
+pub use {
+    baton_api::v1alpha1 as api, baton_backup as backup, baton_client::render, baton_convert as import,
+    baton_core as core, baton_engine as engine, baton_mysql as mysql, baton_plugin as plugin,
+};
 
 use baton_api::v1alpha1;
 
 pub mod cli;
-mod compat;
 pub mod controllers;
 pub mod http;
 pub mod http_client;
@@ -57,7 +59,3 @@ pub mod testing {
     pub mod history;
     pub mod writers;
 }
-
-#[doc(hidden)]
-pub use compat::*;
-pub use compat::{client::render, import, plugin};

@@ -421,7 +421,7 @@ async fn serve(
         .emit(&endpoints.metrics);
     let (backend, stop) = (Arc::new(endpoints.backend.clone()), stop.clone());
     let pages =
-        ui::pages(backend.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(backend)));
+        ui::router(backend.clone(), stop.clone()).fallback_service(timestamps.apply(orchestrator::router(backend)));
     tasks.spawn(async move { server.run(access, &prefix, pages, stop).await });
     Ok(tasks)
 }

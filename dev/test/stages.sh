@@ -263,6 +263,7 @@ stage_upgrade() {
 stage_upgrade_instances() {
   upgrade_instances_from 0b8b100
   upgrade_instances_from fe3853c
+  upgrade_instances_from dc66a1c
 }
 
 # upgrade_instances_from COMMIT: runs in a subshell, whose end removes the node.

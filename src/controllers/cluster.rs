@@ -24,8 +24,3 @@ pub(crate) mod supervisors;
 pub(crate) mod validation;
 
 pub use super::shared::ownership;
-pub use crate::compat::controllers::validate;
-
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::status_writer as show;

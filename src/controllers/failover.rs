@@ -3,7 +3,7 @@
 
 pub(crate) mod evictions;
 pub mod finalizers;
-pub(crate) mod garbage_collection;
+pub mod garbage_collection;
 pub(super) mod history;
 pub(crate) mod jobs;
 pub mod operations;

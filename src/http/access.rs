@@ -361,9 +361,5 @@ fn log_write_request(parts: &Parts, caller: &Caller) {
     tracing::info!(target: "baton::audit", user, verified = caller.name.is_some(), from, call, "received an API write request");
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::WriteAccess as Power;
-
 #[cfg(test)]
 mod tests;

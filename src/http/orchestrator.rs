@@ -314,12 +314,5 @@ pub(super) fn refused(status: StatusCode, message: impl Into<String>) -> Respons
     (status, Json(envelope)).into_response()
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{
-    Acknowledgment as Said, ActionResult as Asked, AuditEntries as Deeds, FailoverFilter as Which,
-    UnmanagedCluster as Unserved, with_prefix as below,
-};
-
 #[cfg(test)]
 pub(super) mod tests;

@@ -46,7 +46,7 @@ use self::live::Live;
 use super::orchestrator::{AuditEntries, Clusters, Operations, health::Node};
 use crate::core::model::id::ClusterKey;
 
-pub use crate::compat::ui::{Cluster, Source, router};
+pub use self::source::{Cluster, Source};
 
 /// Minimum response size for compression, in bytes. Smaller responses fit in one packet anyway.
 const PACKED_LEN_MIN: u64 = 1200;
@@ -211,7 +211,7 @@ type Shared = Arc<Live>;
 /// Builds the router for the pages under `/web/` and a redirect from `/`. Live update streams end when `stop` is
 /// canceled.
 #[doc(hidden)]
-pub fn pages<W: source::Source + Clusters>(shared: Arc<W>, stop: CancellationToken) -> Router {
+pub fn router<W: source::Source + Clusters>(shared: Arc<W>, stop: CancellationToken) -> Router {
     let live = Live::start(shared.clone(), shared, stop);
     // Do not compress server-sent events, because the compressor would buffer and delay them.
     let packed = SizeAbove::new(PACKED_LEN_MIN).and(NotForContentType::SSE);
@@ -291,7 +291,3 @@ async fn show(State(shared): State<Shared>, uri: Uri, Query(search): Query<Searc
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::MaintenanceRequest as Rest;

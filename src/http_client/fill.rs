@@ -48,10 +48,6 @@ fn percent_encode(byte: u8) -> String {
     if plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::Escaping as Inside;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -358,10 +358,6 @@ impl LeaseClient {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::JobOutcome as Ended;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,10 +7,6 @@ pub mod diagnostics;
 pub mod options;
 pub mod pod;
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::diagnostics as said;
-
 use std::{collections::BTreeMap, hash::Hasher};
 
 use k8s_openapi::{

@@ -370,7 +370,3 @@ impl<C: Clock> Elector<C> {
         Ok(Some(lease))
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ElectionState as Standing;

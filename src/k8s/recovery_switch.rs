@@ -212,10 +212,6 @@ fn audit_entries(object: &ConfigMap) -> Vec<AuditEntry> {
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::RecoverySwitchReceiver as Acts;
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

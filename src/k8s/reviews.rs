@@ -83,10 +83,6 @@ fn review(user: &UserInfo, namespace: &str, (verb, resource): (&str, &str)) -> S
     SubjectAccessReview { spec, ..SubjectAccessReview::default() }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{is_allowed as may, token_user as holder};
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

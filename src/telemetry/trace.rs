@@ -181,10 +181,6 @@ fn attributes(object: &Value) -> Vec<Value> {
     entries.map(|(key, value)| json!({ "key": key, "value": typed(value) })).collect()
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::FinishedRecovery as Ended;
-
 #[cfg(test)]
 mod tests {
     use opentelemetry_proto::tonic::{

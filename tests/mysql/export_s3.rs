@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::Path, process::Stdio, time::Duration};
 
 use baton::{
     api::MysqlClusterSpec,
-    controllers::quarantine::export_job::{Export, export_settings},
+    controllers::quarantine::export_job::{Export, settings_of},
     core::{
         model::{gtid::GtidSet, id::ClusterKey},
         report::status::{Acknowledged, Quarantined},
@@ -49,7 +49,7 @@ impl Job {
         let spec = json!({ "credentials": { "secretName": "server" }, "failover": { "export": { "s3": s3 } } });
         let spec: MysqlClusterSpec = serde_json::from_value(spec).unwrap();
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-        let settings = export_settings(&spec, &BTreeMap::new()).unwrap();
+        let settings = settings_of(&spec, &BTreeMap::new()).unwrap();
         let export = Export::of(&key, "uid", &settings, one).unwrap();
         let Work::Program(program) = export.task(&key, "uid", &settings, one).work else {
             panic!("the export Job must run the baton binary")

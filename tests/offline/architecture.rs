@@ -38,11 +38,9 @@ fn sources(path: &Path) -> Vec<(String, String)> {
     if name.ends_with(".rs") { vec![(name, fs::read_to_string(path).unwrap())] } else { Vec::new() }
 }
 
-/// Returns the path and the code of every file of a module, without comments, unit tests and released names.
+/// Returns the path and the code of every file of a module, without comments and unit tests.
 fn code(module: &str) -> Vec<(String, String)> {
-    let tests =
-        Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)|pub\S* use crate::\{?compat[^;]*")
-            .unwrap();
+    let tests = Regex::new(r"(?s)#\[cfg\(test\)\]\s*(pub\S* )?mod \w+ \{.*|(?m:^\s*//[^\n]*)").unwrap();
     let files = [module.to_owned(), format!("{module}.rs")].map(|path| sources(&root().join("src").join(path)));
     assert!(files.iter().any(|found| !found.is_empty()), "{module} does not exist");
     let files = files.concat().into_iter().filter(|(path, _)| !is_unit_test(path));
@@ -56,10 +54,10 @@ fn files_with(modules: &[&str], pattern: &str) -> Vec<String> {
     Vec::from_iter(BTreeSet::from_iter(found.map(|(path, _)| path)))
 }
 
-/// Returns the code of all programs, without their test fixtures and the compatibility modules.
+/// Returns the code of all programs, without their test fixtures.
 pub fn product() -> Vec<(String, String)> {
     let mut files = [code("../src"), code("../crates")].concat();
-    files.retain(|(path, _)| !["/compat", "/testing", "/tests/", "/bin/"].iter().any(|part| path.contains(part)));
+    files.retain(|(path, _)| !["/testing", "/tests/", "/bin/"].iter().any(|part| path.contains(part)));
     files
 }
 
@@ -105,8 +103,7 @@ fn modules_use_only_the_layers_below_them() {
         .lines()
         .filter(|line| line.trim_start_matches("pub ").starts_with("mod ") && line.ends_with(';'))
         .count();
-    // `compat` only keeps the paths of moved items.
-    assert_eq!(declared - 1, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
+    assert_eq!(declared, MODULES.len(), "add the new module to MODULES and to docs/architecture.md");
     for (module, allowed) in MODULES {
         for (path, text) in code(module) {
             for used in used_paths(&path, &text).into_iter().map(|path| path[0].clone()) {
@@ -129,14 +126,6 @@ fn controllers_have_no_cycle() {
         for path in used_paths(&file, &text).iter().filter(|path| path[0] == "controllers" && path.len() > 1) {
             assert!(rank(&path[1]) <= own, "{file} uses {}", path[1]);
         }
-    }
-}
-
-#[test]
-fn only_the_compatibility_modules_use_the_frozen_structs() {
-    let path = Regex::new(r"baton_api::([[:word:]]*)").unwrap();
-    for (file, text) in product() {
-        assert!(path.captures_iter(&text).all(|found| &found[1] == "v1alpha1"), "{file}");
     }
 }
 

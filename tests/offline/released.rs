@@ -4,34 +4,12 @@ mod interfaces;
 mod schemas;
 mod stored;
 
-#[path = "../released/6b150e1"]
-mod release_6b150e1 {
-    #[rustfmt::skip]
-    mod library;
-    mod resources;
-    mod traits;
-}
-
-#[path = "../released/0b8b100"]
-mod release_0b8b100 {
-    #[rustfmt::skip]
-    mod library;
-    mod resources;
-    mod traits;
-}
-
-#[path = "../released/fe3853c"]
-mod release_fe3853c {
-    #[rustfmt::skip]
-    mod library;
-}
-
 use std::{fs, path::PathBuf};
 
 use serde_json::Value;
 
 /// The commits of all releases, oldest first.
-const RELEASES: [&str; 3] = ["6b150e1", "0b8b100", "fe3853c"];
+const RELEASES: [&str; 4] = ["6b150e1", "0b8b100", "fe3853c", "dc66a1c"];
 
 fn path(release: &str, name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release).join(name)

@@ -1,55 +1,14 @@
-//! Tests that this version works with the programs, the chart values and the MySQL tables of the releases.
+//! Tests that this version works with the chart values and the MySQL tables of the releases.
 
-#[path = "../released/0b8b100/embed.rs"]
-mod embed_0b8b100;
-#[path = "../released/6b150e1/embed.rs"]
-mod embed_6b150e1;
-
-use std::net::SocketAddr;
-
-use baton::{
-    operator::AppError,
-    testing::{kubernetes::Kubernetes, process::run, series::Series, topology::free_port},
-};
-use kube::core::DynamicObject;
+use baton::testing::{process::run, series::Series};
 use serde_json::json;
-use tokio_util::sync::CancellationToken;
 
-use super::fixture::{API_SERVER, Fixture, TIMEOUT, condition, create_released_lease, root, servers_of};
-
-/// Runs a program that embeds the operator until it has probed a server, and stops it.
-async fn check_embedded(
-    release: &str,
-    program: impl AsyncFnOnce(&str, [SocketAddr; 3], CancellationToken) -> Result<(), AppError>,
-) {
-    let _shared = API_SERVER.read().await;
-    let namespace = format!("embedded-{release}-{}", std::process::id());
-    let kubernetes = Kubernetes::prepare(&root().join("crds"), &namespace).await.unwrap();
-    create_released_lease(&kubernetes, &[]).await;
-    kubernetes.apply_credentials("accounts").await.unwrap();
-    let listen = [(); 3].map(|()| free_port().unwrap().to_string().parse().unwrap());
-    kubernetes.apply_cluster("shop", &[free_port().unwrap()], "accounts", &json!({})).await.unwrap();
-    let stop = CancellationToken::new();
-    let probed = async {
-        let _stop = stop.clone().drop_guard();
-        let is = |it: &DynamicObject| condition(it, "Ready").is_some_and(|it| it["reason"] == "ConnectionRefused");
-        kubernetes.wait("MysqlCluster", "shop", "probed", TIMEOUT, is).await
-    };
-    let (ended, probed) = tokio::join!(Box::pin(program(&namespace, listen, stop.clone())), probed);
-    ended.unwrap();
-    probed.unwrap();
-}
-
-#[tokio::test]
-async fn programs_that_embed_the_operator_run() {
-    Box::pin(check_embedded("6b150e1", embed_6b150e1::run)).await;
-    Box::pin(check_embedded("0b8b100", embed_0b8b100::run)).await;
-}
+use super::fixture::{API_SERVER, Fixture, root, servers_of};
 
 #[test]
 fn chart_accepts_the_released_values() {
     let path = |name: &str| root().join(name).to_string_lossy().into_owned();
-    for release in ["6b150e1", "0b8b100", "fe3853c"] {
+    for release in ["6b150e1", "0b8b100", "fe3853c", "dc66a1c"] {
         for name in ["values", "everything.values", "namespaced.values"] {
             let values = path(&format!("tests/released/{release}/{name}.yaml"));
             let manifests = run("helm", &["template", "baton", &path("charts/baton"), "--values", &values]).unwrap();

@@ -3,8 +3,4 @@
 // `printcolumn` attributes with the same type for duplicates.
 #![allow(unreachable_pub, clippy::duplicated_attributes)]
 
-mod compat;
-#[doc(hidden)]
 pub mod v1alpha1;
-
-pub use compat::*;

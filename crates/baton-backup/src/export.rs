@@ -268,7 +268,3 @@ fn digest(path: &Path) -> io::Result<(u64, String)> {
 fn hex(hash: Sha256) -> String {
     hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{ExportJobError as SaveError, ExportRequest as Order};

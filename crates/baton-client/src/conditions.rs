@@ -73,10 +73,6 @@ pub fn render(
     wanted.iter().map(render).chain(foreign.cloned()).collect()
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::DesiredCondition as Wanted;
-
 #[cfg(test)]
 mod tests {
     use super::*;

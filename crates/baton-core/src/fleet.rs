@@ -216,9 +216,5 @@ fn held(inventory: &Inventory, gone: usize, all: usize, problem_count: usize, pr
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{PruneDecision as Farewell, decide_pruning as farewell};
-
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,6 @@
     clippy::indexing_slicing
 )]
 
-mod compat;
 pub mod diagnose;
 pub mod election;
 pub mod failover;
@@ -27,6 +26,3 @@ pub mod standby;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod wording;
-
-#[doc(hidden)]
-pub use compat::*;

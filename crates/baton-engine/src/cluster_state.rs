@@ -81,10 +81,6 @@ fn expected_to_lag(cluster_state: &ClusterState) -> BTreeSet<&ServerAddr> {
 /// Reply channel of a request for a copy of the cluster state.
 pub type StateRequest = oneshot::Sender<Arc<ClusterState>>;
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{ClusterState as Picture, StateRequest as Ask};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -189,7 +189,3 @@ fn note_wait(record: &mut Recovery, wall_ms: u64) {
     let took_ms = record.elapsed_ms(wall_ms).saturating_sub(started_ms);
     record.steps.push(StepRecord { step, server, started_ms, took_ms, outcome: Outcome::Done });
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::JobExecutor as Carrier;

@@ -4,7 +4,6 @@
 pub mod clock;
 pub mod cluster;
 pub mod cluster_state;
-mod compat;
 pub mod decide;
 mod dry_run;
 pub mod facts;
@@ -23,6 +22,3 @@ mod standby;
 mod tests;
 mod view;
 pub mod what_if;
-
-#[doc(hidden)]
-pub use compat::*;

@@ -181,7 +181,3 @@ impl<T: NoJobs> Jobs for T {
 pub trait ClusterPorts: Servers + Journal + Jobs + Leadership + Clock {}
 
 impl<T: Servers + Journal + Jobs + Leadership + Clock> ClusterPorts for T {}
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ClusterPorts as World;

@@ -101,10 +101,6 @@ fn sole_writable_primary(snapshot: &Snapshot, policy: &Policy) -> Option<ServerA
     only.filter(|addr| snapshot.primary.as_ref() == Some(*addr)).cloned()
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{ClusterProbeSchedule as Watching, probe_schedule as watching};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -158,10 +158,6 @@ fn render(decision: &Decision) -> Vec<String> {
     lines
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::RecordingError as Unplayable;
-
 #[cfg(test)]
 mod tests {
     use super::*;

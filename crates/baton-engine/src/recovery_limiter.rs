@@ -156,10 +156,6 @@ impl RecoveryLimiter {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{CONCURRENT_RECOVERIES_MAX as AT_ONCE, RecoveryLimiter as Turns, RecoveryPermit as Turn};
-
 #[cfg(test)]
 mod tests {
     use super::*;

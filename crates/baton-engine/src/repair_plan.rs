@@ -80,7 +80,3 @@ pub(super) fn plan_repairs(
     }
     outlook
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::RepairPlan as Outlook;

@@ -287,7 +287,3 @@ fn relocation_outcome((addr, fate): (&ServerAddr, &relocation::Fate)) -> Fate {
     };
     Fate { server: addr.clone(), fate }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{decide_without_requests as decided, predict_failure as kill};

@@ -62,10 +62,6 @@ pub async fn read(session: &mut Session, budget_ms: u64) -> Result<Option<Accoun
     Ok(user.zip(text("User_password")).map(|(user, password)| Account { user, password: password.into() }))
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::DiscoveredAccount as Found;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -300,10 +300,6 @@ pub fn probe_error_message(error: &SessionError) -> String {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{probe_error_message as words, verifies_certificates as checks};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -184,14 +184,6 @@ impl SemiSyncNaming {
 #[cfg(test)]
 mod texts;
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{probe as look, promotion as reign};
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{SemiSyncNaming as SemiSyncWords, deadline_guard as in_time};
-
 #[cfg(test)]
 mod tests {
     use super::*;

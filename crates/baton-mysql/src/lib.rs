@@ -30,7 +30,6 @@ pub mod canary;
 pub mod checkup;
 mod clean_shutdown;
 pub mod clone;
-mod compat;
 mod definition;
 pub mod dialect;
 pub mod epochs;
@@ -57,6 +56,3 @@ mod tls;
 #[doc(hidden)]
 pub mod unlogged;
 pub mod watch;
-
-#[doc(hidden)]
-pub use compat::*;

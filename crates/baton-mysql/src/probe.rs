@@ -490,10 +490,6 @@ fn host_part(text: &str) -> String {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{CheckResults as Beside, ProbeCache as Kept, ProbeOptions as Glance};
-
 #[cfg(test)]
 mod tests {
     use super::is_read_only;

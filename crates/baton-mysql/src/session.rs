@@ -564,7 +564,3 @@ fn ssl_opts(tls: &Tls, name: Option<&String>) -> Option<SslOpts> {
         .with_client_identity(identity);
     Some(options)
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ConnectionHints as Known;

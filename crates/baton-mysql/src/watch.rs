@@ -335,7 +335,3 @@ fn retry_ms(addr: &ServerAddr, attempts: u32, failing_for: Duration) -> u64 {
     (addr, attempts).hash(&mut hasher);
     growing_ms - hasher.finish() % (growing_ms / 4 + 1)
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ProbeSchedule as Pace;

@@ -9,7 +9,6 @@ use crate::{
     v1alpha1::MysqlClusterSpec,
 };
 
-pub use crate::compat::controllers::key_of;
 pub use crate::controllers::model::pods::{Place, Places, PodServer, servers_of};
 
 /// The keys of the credentials Secret.

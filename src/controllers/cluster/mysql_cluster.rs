@@ -43,8 +43,6 @@ use crate::{
     },
 };
 
-pub use crate::compat::controllers::Known;
-
 /// Capacity of the queue of requests to read a cluster's Secrets again.
 const REREADS_MAX: usize = 64;
 

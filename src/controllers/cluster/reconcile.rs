@@ -66,8 +66,6 @@ use crate::{
     v1alpha1::{MysqlCluster, MysqlClusterSpec, MysqlRegistrationSpec, mysql_cluster::proxy::PROXY_READY},
 };
 
-pub use crate::compat::controllers::Inputs;
-
 /// Time between two reads of the Secrets.
 const SECRETS_EVERY: Duration = Duration::from_secs(10);
 /// Time between two reads of the Secrets of a cluster that other operator replicas monitor.

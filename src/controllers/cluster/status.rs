@@ -357,9 +357,5 @@ fn conditions_without_view(starting: bool) -> Vec<DesiredCondition> {
     wanted
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::StatusInput as Shown;
-
 #[cfg(test)]
 pub(crate) mod tests;

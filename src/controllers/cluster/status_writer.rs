@@ -248,10 +248,6 @@ fn hold_duration(wanted: &StatusInput) -> Option<Duration> {
     if wanted.is_recovering() { Some(RECOVERY_HOLD) } else { wanted.primary_unreachable().then_some(UNREACHABLE_HOLD) }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::StatusWriter as Shower;
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

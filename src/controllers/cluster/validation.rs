@@ -45,12 +45,12 @@ use crate::{
     },
 };
 
-pub use self::servers::under_maintenance;
+pub(crate) use self::servers::under_maintenance;
 pub(crate) use self::{
     routing::{primary_service_config, routes},
     servers::{listed_addresses, servers},
 };
-pub use crate::controllers::model::{
+pub(crate) use crate::controllers::model::{
     connect::{Account, Connect, Pem},
     desired::Desired,
 };
@@ -191,7 +191,6 @@ pub(crate) fn validate(
         policy,
         invalid_name: names::invalid_in(spec),
         instances_problem: members::problem(cluster),
-        hooks: spec.hooks.iter().cloned().map(Into::into).collect(),
         routing: primary_service_config(spec),
         routes: ExternalRoutes {
             has_proxy_status,
@@ -316,7 +315,7 @@ fn promotion(spec: &MysqlClusterSpec) -> Result<Promotion, Invalid> {
 ///
 /// # Errors
 /// [`SecretError`] if a key is missing or is not UTF-8.
-pub fn account(secret: &Loaded) -> Result<Account, SecretError> {
+pub(crate) fn account(secret: &Loaded) -> Result<Account, SecretError> {
     let user = secret.text("username")?.expose_secret().to_owned();
     Ok(Account { user, password: secret.text("password")? })
 }

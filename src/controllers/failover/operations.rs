@@ -123,7 +123,3 @@ impl Operations {
         }
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::finished_operations as over;

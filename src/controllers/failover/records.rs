@@ -19,8 +19,7 @@ pub(crate) mod pods;
 pub mod rebuild;
 mod requests;
 
-pub use crate::compat::controllers::history;
-pub use baton_client::records::translate;
+pub use baton_client::records::{history, translate};
 
 use std::time::Duration;
 

@@ -471,10 +471,3 @@ pub(crate) fn awaiting_hook_tests<'a>(
         (due && status.hooks.is_empty()).then(|| (request(object, now), target, called.as_str()))
     })
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{
-    finished_switchovers as over, refusals_awaiting_hooks as untold,
-    switches_over_on_deletion as wished_before_deletion,
-};

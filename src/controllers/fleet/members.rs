@@ -232,10 +232,6 @@ fn spec(listed: &Listed, mut spec: Map<String, Value>) -> Value {
     Value::Object(spec)
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::inventory_field_in as twice;
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;

@@ -1,9 +1,5 @@
 //! Watches `MysqlFleet` objects, reads the Secrets of their inventory sources, and writes their status.
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use crate::controllers::fleet::members;
-
 use std::{collections::BTreeMap, convert::Infallible, sync::OnceLock, time::Duration};
 
 use futures::stream::BoxStream;
@@ -390,10 +386,6 @@ fn status(found: Option<&SyncResult>, before: &MysqlFleetStatus, generation: Opt
         ]),
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::SyncResult as Found;
 
 #[cfg(test)]
 mod tests {

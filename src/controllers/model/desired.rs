@@ -11,7 +11,6 @@ use super::{
     exports::ExportSettings,
     routes::{ExternalRoutes, HookSettings, ServiceConfig},
 };
-pub(crate) use crate::compat::controllers::ReleasedHook;
 use crate::{
     core::{
         maintain::rebuild::Rebuild,
@@ -40,8 +39,6 @@ pub struct Desired {
     pub policy: Policy,
     /// Connection settings.
     pub connect: Connect,
-    /// `spec.hooks`, without the fields that the released struct lacks.
-    pub hooks: Vec<ReleasedHook>,
     /// The Service that points to the primary.
     pub routing: Option<ServiceConfig>,
     /// All other routes: DNS, proxies, Consul keys and the replica Service.

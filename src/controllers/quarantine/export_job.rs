@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-pub use crate::{compat::controllers::export_settings, controllers::model::exports::ExportSettings};
+pub use crate::controllers::model::exports::ExportSettings;
 
 /// Deadline of the export Job, in seconds. The program has a shorter deadline, so that it exits before Kubernetes kills
 /// it.
@@ -98,7 +98,7 @@ impl Target {
 
 /// Returns the export settings, or `None` if the spec configures no destination.
 #[must_use]
-pub(crate) fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<ExportSettings> {
+pub fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<ExportSettings> {
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
     let own_volumes = || {
         let instances = pods.iter().filter(|(_, pod)| pod.facts.instance.is_some());
@@ -229,10 +229,6 @@ impl Export {
         }
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{ExportSettings as Wish, export_settings as wish, exported_servers as saved};
 
 #[cfg(test)]
 mod tests {

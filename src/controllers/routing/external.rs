@@ -78,13 +78,6 @@ fn zone_key(loaded: &Loaded) -> Result<dns::Key, SecretError> {
     Ok(dns::Key { name: text("name")?, algorithm: text("algorithm")?, secret: loaded.text("secret")? })
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{
-    ConsulRoute as ConsulWish, DnsRoute as DnsWish, ExternalRoutes as Wishes, HaProxyRoute as ProxyWish,
-    ProxySqlRoute as HostgroupsWish,
-};
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

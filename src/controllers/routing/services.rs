@@ -13,10 +13,6 @@ pub(crate) mod options;
 pub mod readers;
 pub(crate) mod selector;
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use crate::controllers::routing::external as outside;
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{MutexGuard, PoisonError},
@@ -487,10 +483,6 @@ async fn read_claim(
         claim => Ok((claim, selector)),
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{ServiceConfig as Wish, ServiceRole as Part};
 
 #[cfg(test)]
 mod tests;

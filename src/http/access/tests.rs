@@ -38,11 +38,11 @@ impl Reviews for Names {
 }
 
 /// Returns the test cluster `shop` in the form that the web page uses.
-fn shop() -> ui::source::Cluster {
+fn shop() -> ui::Cluster {
     let spec = json!({ "credentials": { "secretName": "shop" }, "servers": [{ "host": "p" }] });
     let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlCluster", "spec": spec,
         "metadata": { "name": "shop", "namespace": "prod" } });
-    ui::source::Cluster {
+    ui::Cluster {
         key: ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() },
         object: Arc::new(serde_json::from_value(object).unwrap()),
         records: Arc::default(),
@@ -52,12 +52,12 @@ fn shop() -> ui::source::Cluster {
     }
 }
 
-impl ui::source::Source for FakeBackend {
-    fn all(&self) -> BoxFuture<'_, Vec<ui::source::Cluster>> {
+impl ui::Source for FakeBackend {
+    fn all(&self) -> BoxFuture<'_, Vec<ui::Cluster>> {
         async { vec![shop()] }.boxed()
     }
 
-    fn one(&self, _: ClusterKey) -> BoxFuture<'_, Option<ui::source::Cluster>> {
+    fn one(&self, _: ClusterKey) -> BoxFuture<'_, Option<ui::Cluster>> {
         async { Some(shop()) }.boxed()
     }
 
@@ -89,7 +89,7 @@ impl TestApi {
     fn new(method: Method) -> Self {
         let power = WriteAccess { users: vec!["root".to_owned()], groups: vec!["dba".to_owned()] };
         let (backend, access) = (FakeBackend::shop(), Access::new(method, power, Arc::new(Names)).unwrap());
-        let pages = ui::pages(backend.clone(), CancellationToken::new());
+        let pages = ui::router(backend.clone(), CancellationToken::new());
         Self { router: access.guard(pages.fallback_service(orchestrator::router(backend.clone()))), backend }
     }
 
@@ -147,7 +147,7 @@ async fn api_routes_require_authentication_and_readers_cannot_write() {
 /// Returns the paths of the web page's routes, with each parameter replaced by an existing value. An axum router
 /// exposes its paths only in its `Debug` output.
 fn pages() -> BTreeSet<String> {
-    let router = format!("{:?}", ui::pages(FakeBackend::shop(), CancellationToken::new()));
+    let router = format!("{:?}", ui::router(FakeBackend::shop(), CancellationToken::new()));
     let paths = router.split('"').filter(|text| text.starts_with('/') && !text.contains("__private__"));
     let fill = |path: &str| path.replace("{namespace}", "prod").replace("{name}", "shop").replace("{*page}", "history");
     paths.map(fill).collect()

@@ -340,7 +340,3 @@ pub fn of_server<'a>(clusters: &'a [Cluster], server: &ServerAddr) -> Option<&'a
 pub(super) fn lags(probe: &Observation) -> bool {
     lag_s(probe).is_some_and(|lag_s| lag_s > LAG_MAX_S)
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::NameMatch as By;

@@ -270,7 +270,3 @@ async fn delay(State(backend): State<Backend>, Path((host, port, seconds)): Path
     backend.ask(&cluster.key, ActionRequest::Operation(Box::new(spec))).await?;
     Ok(success(format!("Set the replication delay of {server} to {seconds}s"), seconds))
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ActionRequest as Wish;

@@ -76,7 +76,3 @@ impl Table {
         Self { router: self.router.merge(other.router), ..self }
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ResponseFormat as Answer;

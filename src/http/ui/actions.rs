@@ -31,7 +31,7 @@ use crate::{
     http::{
         access::caller::{self, Caller},
         orchestrator::operations::ActionRequest,
-        ui::source::Cluster,
+        ui::Cluster,
     },
     v1alpha1::{
         MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchoverSpec,

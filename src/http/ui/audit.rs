@@ -13,7 +13,7 @@ use crate::{
             audit_log::{self, of_change, of_cluster, unverified},
             cluster::Key,
         },
-        ui::source::Cluster,
+        ui::Cluster,
     },
 };
 

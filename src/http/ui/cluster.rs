@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     core::{failover::recovery::CandidateRecord, model::id::ServerAddr},
-    http::ui::source::Cluster,
+    http::ui::Cluster,
     v1alpha1::{
         MysqlCluster, MysqlClusterStatus, MysqlOperation,
         mysql_cluster::{AnalysisStatus, ServerStatus},

@@ -8,7 +8,7 @@ use super::{
     state::State,
     text,
 };
-use crate::http::{orchestrator::health::Node, ui::source::Cluster};
+use crate::http::{orchestrator::health::Node, ui::Cluster};
 
 /// Number of history entries per page.
 const PAST_MAX: usize = 200;

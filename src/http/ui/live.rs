@@ -29,7 +29,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{Clusters, Page, PageData, Route, Search, Shared, overview};
-use crate::http::ui::source::{Cluster, Source};
+use crate::http::ui::{Cluster, Source};
 
 /// Interval between live updates.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(500);

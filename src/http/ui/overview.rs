@@ -9,7 +9,7 @@ use super::{
     state::{Level, State},
     text,
 };
-use crate::{engine::cluster_state::ClusterState, http::ui::source::Cluster};
+use crate::{engine::cluster_state::ClusterState, http::ui::Cluster};
 
 #[derive(Template)]
 #[template(path = "summary.html")]

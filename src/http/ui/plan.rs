@@ -23,7 +23,7 @@ use crate::{
         model::id::ServerAddr,
     },
     engine::cluster_state::ClusterState,
-    http::ui::source::Cluster,
+    http::ui::Cluster,
     v1alpha1::{
         MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, mysql_cluster::ServerStatus,
         mysql_switchover::CheckStatus,

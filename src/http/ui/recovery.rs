@@ -14,7 +14,7 @@ use jiff::Timestamp;
 
 use super::{Page, Part, text};
 use crate::{
-    http::ui::source::Cluster,
+    http::ui::Cluster,
     v1alpha1::{
         MysqlFailover,
         mysql_failover::status::{CandidateStatus, CandidateVerdict, HookOutcome, HookStatus},

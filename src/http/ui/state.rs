@@ -13,7 +13,7 @@ use crate::{
         diagnose::analysis::code::{Code, Severity},
         report::reason::Reason,
     },
-    http::ui::source::Cluster,
+    http::ui::Cluster,
     v1alpha1::{
         MysqlFailover,
         mysql_cluster::{AnalysisStatus, ServerStatus},

@@ -9,7 +9,7 @@ use self::layout::{Place, Shape};
 use super::{Part, text::Numbers};
 use crate::{
     core::report::live::{Acks, Live},
-    http::ui::source::Cluster,
+    http::ui::Cluster,
     v1alpha1::{
         MysqlClusterStatus,
         mysql_cluster::instances::status::{InstanceStatus, Membership},

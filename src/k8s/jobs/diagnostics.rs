@@ -142,10 +142,6 @@ pub(crate) fn tail(text: &str) -> Option<String> {
     Some(text.chars().skip(skip).collect()).filter(|text: &String| !text.is_empty())
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::PodResult as Told;
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

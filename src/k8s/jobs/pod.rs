@@ -200,7 +200,3 @@ pub fn secret_volume(name: &str, of: &str) -> Volume {
     let source = SecretVolumeSource { secret_name: Some(of.to_owned()), ..SecretVolumeSource::default() };
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{restricted_container_context as without_rights, restricted_pod_context as confined};

@@ -141,10 +141,6 @@ impl Event for ClusterMoved<'_> {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ClusterViewChanged as ClusterShown;
-
 #[cfg(test)]
 mod tests {
     use super::*;

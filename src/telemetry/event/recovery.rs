@@ -208,10 +208,6 @@ impl Event for JobTakenOver<'_> {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::JobTakenOver as TakenBack;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -113,7 +113,7 @@ pub(super) fn note_labels(metric: &impl Collector) {
 #[test]
 fn released_metrics_keep_their_labels() {
     Metrics::new("1.2.3").unwrap();
-    let (now, released) = (LABELS.take(), include_str!("../../../tests/released/fe3853c/metric-labels.txt"));
+    let (now, released) = (LABELS.take(), include_str!("../../../tests/released/dc66a1c/metric-labels.txt"));
     assert_eq!(released.lines().count(), 50);
     assert_eq!(Vec::from_iter(released.lines().filter(|line| !now.iter().any(|it| it == line))), [""; 0]);
 }

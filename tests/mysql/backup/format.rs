@@ -40,14 +40,17 @@ async fn repository_of_a_release_is_restored_to_before_a_drop() {
 
 #[tokio::test]
 async fn repository_of_a_release_without_encryption_is_restored_to_before_a_drop() {
-    let location =
-        Location::Directory(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/fe3853c/repository").into());
-    let pod = Pod::start(Series::Mysql84, 7, &Authority::new(), &config(&[]));
-    let target = Target::Before("830c1329-0611-11f2-97f1-a632e1594a75:7967".parse().unwrap());
-    restore(&pod, Settings { location, prefix: String::new(), credentials: None, identity: None }, target)
-        .await
-        .unwrap();
-    assert_eq!(pod.sql("SELECT COUNT(*) FROM orders.invoices_1798828631").await, "3");
+    for (release, drop, table) in [
+        ("fe3853c", "830c1329-0611-11f2-97f1-a632e1594a75:7967", "invoices_1798828631"),
+        ("dc66a1c", "711788aa-08fd-11f2-bc0f-020be8e4eec9:6060", "invoices_1799149685"),
+    ] {
+        let location =
+            Location::Directory(format!("{}/tests/released/{release}/repository", env!("CARGO_MANIFEST_DIR")).into());
+        let pod = Pod::start(Series::Mysql84, 7, &Authority::new(), &config(&[]));
+        let settings = Settings { location, prefix: String::new(), credentials: None, identity: None };
+        restore(&pod, settings, Target::Before(drop.parse().unwrap())).await.unwrap();
+        assert_eq!(pod.sql(&format!("SELECT COUNT(*) FROM orders.{table}")).await, "3");
+    }
 }
 
 #[test]

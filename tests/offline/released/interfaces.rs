@@ -74,15 +74,15 @@ fn released_metrics_are_exported() {
 
 #[test]
 fn released_hook_variables_are_set() {
-    let names = read("fe3853c", "hook-variables.txt");
-    assert_eq!(names.lines().count(), 45);
-    assert_eq!(Vec::from_iter(names.lines().filter(|name| !variables::NAMES.contains(name))), [""; 0]);
+    let names = read("dc66a1c", "hook-variables.txt");
+    assert_eq!(names.lines().count(), 47);
+    assert_eq!(Vec::from_iter(names.lines().filter(|name| !variables::built_in().any(|now| now == *name))), [""; 0]);
 }
 
 /// A reason is a string in the code, or the name of an enum's variant.
 #[test]
 fn released_reasons_are_in_the_code() {
-    let (code, reasons) = (crate::architecture::product(), read("fe3853c", "reasons.txt"));
+    let (code, reasons) = (crate::architecture::product(), read("dc66a1c", "reasons.txt"));
     let word = regex::Regex::new(r#"(?m)"([A-Z][[:word:]]+)"|^ +([A-Z][[:word:]]+)(?:[,(:]| [{=])"#).unwrap();
     let found: BTreeSet<_> =
         code.iter().flat_map(|(_, text)| word.captures_iter(text)).map(|it| it.extract::<1>().1[0]).collect();

@@ -92,6 +92,7 @@ fn released_definitions_are_only_extended() {
         ("6b150e1", 6, json!({})),
         ("0b8b100", 10, json!({ "instances": {} })),
         ("fe3853c", 10, json!({ "instances": {} })),
+        ("dc66a1c", 10, json!({ "instances": {} })),
     ] {
         let released = read_lines(release, "crds.jsonl");
         assert_eq!(released.len(), kinds);

@@ -3,7 +3,7 @@
 use std::{process::Command, time::Duration};
 
 use baton::{
-    api::{self as frozen, v1alpha1 as api},
+    api,
     jobs::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
@@ -17,12 +17,15 @@ use serde_json::Value;
 use super::{RELEASES, items, path, read, read_lines};
 
 #[test]
-fn a_released_recording_replays_with_the_same_decision() {
-    let recording = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/6b150e1/recording.json");
-    let output = Command::new(env!("CARGO_BIN_EXE_baton")).args(["replay", recording]).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
-    assert!(text.contains("198.18.1.4:3306 would be promoted"), "{text}");
+fn released_recordings_replay_with_the_same_decision() {
+    for (release, promoted) in [("6b150e1", "198.18.1.4:3306"), ("dc66a1c", "198.18.1.16:3306")] {
+        let output =
+            Command::new(env!("CARGO_BIN_EXE_baton")).arg("replay").arg(path(release, "recording.json")).output();
+        let output = output.unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
+        assert!(text.contains(&format!("{promoted} would be promoted")), "{text}");
+    }
 }
 
 fn rewritten<T: Serialize + DeserializeOwned>(object: &Value) -> Value {
@@ -54,7 +57,7 @@ fn released_resources_are_read_whole() {
     let of_each = RELEASES.map(|release| stored_objects(release, "objects.yaml")).concat();
     let with_source = ["import.yaml", "standby.yaml"].map(|file| stored_objects("fe3853c", file)).concat();
     let objects = [of_each, with_source, read_lines("6b150e1", "more-objects.jsonl")].concat();
-    assert_eq!(objects.len(), 43);
+    assert_eq!(objects.len(), 55);
     for object in &objects {
         assert_eq!(crate::schema::broken(object, None), [""; 0], "{object}");
         let kind = object["kind"].as_str().unwrap();
@@ -75,31 +78,19 @@ fn released_resources_are_read_whole() {
 }
 
 #[test]
-fn frozen_structs_keep_the_fields_of_their_release() {
-    let mut kinds = std::collections::BTreeSet::new();
-    for object in &stored_objects("0b8b100", "objects.yaml") {
-        let kind = object["kind"].as_str().unwrap();
-        let read = match kind {
-            "MysqlBackup" => rewritten::<frozen::MysqlBackup>(object),
-            "MysqlCluster" => rewritten::<frozen::MysqlCluster>(object),
-            "MysqlUser" => rewritten::<frozen::MysqlUser>(object),
-            _ => continue,
+fn released_repositories_without_encryption_are_listed_and_searched() {
+    for (release, backup, drop) in [
+        ("fe3853c", "20270101T183636Z-923e3c43", "830c1329-0611-11f2-97f1-a632e1594a75:7967 "),
+        ("dc66a1c", "20270105T114739Z-6521ba1a", "711788aa-08fd-11f2-bc0f-020be8e4eec9:6060 "),
+    ] {
+        let folder = path(release, "repository");
+        let printed = |command| {
+            run(env!("CARGO_BIN_EXE_baton"), &["repository", command, "--url", folder.to_str().unwrap()]).unwrap()
         };
-        assert_kept(kind, object, &read);
-        kinds.insert(kind.to_owned());
+        let (list, drops) = (printed("list"), printed("find-drop"));
+        assert!(list.contains(backup), "{list}");
+        assert!(drops.starts_with(drop), "{drops}");
     }
-    assert_eq!(kinds.len(), 3);
-}
-
-#[test]
-fn released_repository_without_encryption_is_listed_and_searched() {
-    let folder = path("fe3853c", "repository");
-    let printed = |command| {
-        run(env!("CARGO_BIN_EXE_baton"), &["repository", command, "--url", folder.to_str().unwrap()]).unwrap()
-    };
-    let (list, drops) = (printed("list"), printed("find-drop"));
-    assert!(list.contains("20270101T183636Z-923e3c43"), "{list}");
-    assert!(drops.starts_with("830c1329-0611-11f2-97f1-a632e1594a75:7967 "), "{drops}");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use baton::{
     api::{MysqlCluster, MysqlFailover},
+    controllers::failover::garbage_collection::acknowledge,
     controllers::{
         cluster::{
             change::{Change, ClusterChange},
@@ -12,10 +13,7 @@ use baton::{
             status::{Problem, StatusInput},
             status_writer::StatusWriter,
         },
-        failover::records::{
-            Records,
-            history::{acknowledge, history},
-        },
+        failover::records::{Records, history::history},
         routing::services::{Routing, ServiceConfig, ServiceRole, readers::Readers},
     },
     core::{

@@ -239,7 +239,3 @@ impl MysqlRegistrationSpec {
         self.maintenance.retain(|rest| !servers.contains(&rest.server));
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{AuditEntry as Deed, MaintenanceWindow as Rest};

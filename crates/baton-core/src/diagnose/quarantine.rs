@@ -169,9 +169,5 @@ fn stopped_enough(record: &Recovery) -> bool {
     durability.fenced_by(stopped.into_iter())
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{not_yet_compared as unjudged, was_once_primary as reigned};
-
 #[cfg(test)]
 mod tests;

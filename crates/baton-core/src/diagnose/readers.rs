@@ -128,10 +128,6 @@ fn lag_s(seen: &Observation) -> Option<f64> {
     worst.map(|worst| seen.facts.lag_s.unwrap_or(worst))
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ReaderInputs as Scene;
-
 #[cfg(test)]
 mod tests {
     use super::*;

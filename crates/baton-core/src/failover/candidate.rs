@@ -389,7 +389,3 @@ pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet
         incompatibility(replica, source)
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::SelectionInput as Ballot;

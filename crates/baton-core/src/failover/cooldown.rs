@@ -122,10 +122,6 @@ pub fn blocked(
     Some(message)
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::Symptom as Sign;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -73,10 +73,6 @@ pub fn overdue(hold: &JobReservation, since: Mono, now: Mono) -> bool {
     now.since_ms(since) >= hold.patience_ms || !holds(Rule::ClaimExpires)
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ExecutorLease as Right;
-
 #[cfg(test)]
 mod tests {
     use super::*;

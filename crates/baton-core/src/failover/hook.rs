@@ -9,10 +9,6 @@ pub mod spec;
 pub mod text;
 pub mod variables;
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::spec as wanted;
-
 use super::recovery::{Cause, FailedRole, Phase, Recovery};
 pub use spec::{Event, HookSpec, Run};
 
@@ -93,10 +89,6 @@ pub fn due(recovery: &Recovery, wanted: &[HookSpec], runs: &[Run], ended: &[Opti
 pub fn gates(wanted: &[HookSpec], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.gates(run.on))
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{HookSpec as Wanted, is_canceled as moot};
 
 #[cfg(test)]
 mod tests {

@@ -437,10 +437,6 @@ impl Recovery {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{FailedRole as Part, JobReservation as Hold};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -301,10 +301,6 @@ pub fn persisted_membership(snapshot: &Snapshot, policy: &Policy, primary: &Serv
     Some(Membership { acks, ..persisted.clone() })
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::persisted_membership as kept;
-
 #[cfg(test)]
 mod tests {
     use super::*;

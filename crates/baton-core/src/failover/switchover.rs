@@ -342,7 +342,3 @@ fn enough_semi_sync_replicas(
         _ => Ok(format!("enough replicas can send semi-sync ACKs (required: {needed}, available: {able})")),
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::SwitchoverOptions as Wish;

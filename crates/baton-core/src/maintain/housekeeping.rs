@@ -87,7 +87,3 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     moves.extend(own_transactions::skips(snapshot, policy, last));
     moves
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::PlannedAction as Duty;

@@ -378,9 +378,5 @@ impl OperationRun {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{OperationRun as Course, first_step as foresee};
-
 #[cfg(test)]
 mod tests;

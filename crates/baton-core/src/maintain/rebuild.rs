@@ -438,12 +438,5 @@ fn check_privileges(addr: &ServerAddr, facts: &Facts, rights: &[&str], detached:
     Err(Refusal::Unfit(format!("Baton's account lacks privileges on {addr}; {how}")))
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{
-    CloneProbe as Seen, CloneProgress as Course, DecisionInputs as Scene, check_eligibility as wanted,
-    clone_progress as course,
-};
-
 #[cfg(test)]
 mod tests;

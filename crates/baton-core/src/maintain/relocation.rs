@@ -17,10 +17,6 @@ pub mod run;
 mod steps;
 mod targets;
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{cooldown as hold, run as course};
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::targets::Context;
@@ -353,10 +349,6 @@ impl<'a> Planner<'a> {
         !refused && pair.is_some_and(open)
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::without_acks as silenced;
 
 #[cfg(test)]
 mod tests;

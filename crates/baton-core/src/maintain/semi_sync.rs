@@ -10,10 +10,6 @@ mod plan;
 pub mod selection;
 mod state;
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::selection as ackers;
-
 pub use self::{
     plan::{Plan, plan},
     selection::{Choice, Unmet},

@@ -364,7 +364,3 @@ impl ActionError {
         }
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::PlannedAction as Duty;

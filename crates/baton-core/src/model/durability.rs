@@ -278,7 +278,3 @@ fn connected(snapshot: &Snapshot, source: &ServerAddr, state: &ServerState, at: 
 pub fn source_side_on(seen: &Observation) -> bool {
     seen.semi_sync.source.as_ref().is_some_and(|source: &SemiSyncSource| source.enabled)
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::trusted_replicas as vouching;

@@ -147,10 +147,6 @@ impl MembershipState {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::MembershipState as Ledger;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -543,7 +543,3 @@ impl Facts {
 
 /// The result of one probe.
 pub type ProbeResult = Result<Box<Observation>, Failure>;
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ProbeResult as Look;

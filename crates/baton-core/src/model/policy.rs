@@ -2,15 +2,20 @@
 //!
 //! The Kubernetes adapter builds a policy from a `MysqlCluster`. A policy is always valid.
 
-#[doc(hidden)]
+mod discovery;
 pub mod patterns;
+mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::{id::ServerAddr, network::Network, observation::Identity, version::Version};
+pub use self::{
+    discovery::{DiscoverFrom, Discovery},
+    reading::Reading,
+};
+use super::{id::ServerAddr, observation::Identity, version::Version};
 use crate::failover::hook::spec::HookSpec;
 
 /// The validated configuration of one cluster.
@@ -174,48 +179,6 @@ pub struct ServerFacts {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_address: Option<ServerAddr>,
-}
-
-/// Settings for discovering servers that the spec does not list.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Discovery {
-    /// Whether to add the sources and replicas that members report.
-    pub follow: bool,
-    /// The method for listing a server's replicas.
-    pub from: DiscoverFrom,
-    /// Patterns for addresses (`host:port`) that discovery never adds.
-    #[serde(with = "patterns")]
-    pub ignore: Vec<Regex>,
-    /// Networks that discovered servers must be in. An empty list allows any network.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub networks: Vec<Network>,
-    /// Port to use for a replica whose source does not report one.
-    pub port: u16,
-}
-
-impl Discovery {
-    /// Whether the host is an IP address outside `discovery.networks`. A host name is checked when a session resolves
-    /// it.
-    pub fn is_outside(&self, addr: &ServerAddr) -> bool {
-        let outside = |ip| !self.networks.iter().any(|network| network.contains(ip));
-        !self.networks.is_empty() && addr.host().parse().is_ok_and(outside)
-    }
-
-    /// Whether an address matches `discovery.ignore`.
-    #[must_use]
-    pub fn ignores(&self, addr: &ServerAddr) -> bool {
-        let text = addr.to_string();
-        self.ignore.iter().any(|pattern| pattern.is_match(&text))
-    }
-}
-
-/// The method for listing a server's replicas.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DiscoverFrom {
-    /// Dump threads of the process list.
-    ProcessList,
-    /// `SHOW REPLICAS` (`report_host`, `report_port`).
-    ReplicaHosts,
 }
 
 /// A server's eligibility for promotion, best first.
@@ -395,22 +358,6 @@ impl SemiSync {
     pub fn on(self, server: Version) -> Self {
         let acks = if server.has_semi_sync_count() { self.acks } else { 1 };
         Self { acks, zones: self.zones.min(acks.saturating_add(1)) }
-    }
-}
-
-/// Settings for choosing the replicas that serve reads.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub struct Reading {
-    /// Lag above which a replica serves no reads, in seconds. `None` allows any lag. Delayed replicas never serve
-    /// reads.
-    pub max_lag_s: Option<f64>,
-    /// Minimum number of read replicas to keep, regardless of their lag.
-    pub min: usize,
-}
-
-impl Default for Reading {
-    fn default() -> Self {
-        Self { max_lag_s: None, min: 1 }
     }
 }
 

@@ -17,10 +17,6 @@ mod stall;
 mod tests;
 pub mod workload;
 
-// Former module paths, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{contact as hearing, lost_transactions as forgot};
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};

@@ -26,7 +26,3 @@ pub fn primary_entries(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, 
 pub fn parent(key: &str) -> &str {
     ["/hostname", "/port", "/ipv4", "/ipv6"].iter().find_map(|part| key.strip_suffix(part)).unwrap_or(key)
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::primary_entries as told;

@@ -97,9 +97,3 @@ pub struct OperatorResponse<T> {
     #[serde(flatten)]
     pub what: T,
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{
-    FailurePrediction as Prognosis, OperatorResponse as Told, PredictedAction as Deed, PredictedHook as Called,
-};

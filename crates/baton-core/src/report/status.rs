@@ -223,7 +223,3 @@ impl ClusterView {
         self.writable.reason == Self::STANDBY
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ConditionValue as Answer;

@@ -416,7 +416,3 @@ pub fn net_timeout(version: Version, seconds: u64) -> String {
 /// Sets `gtid_slave_pos` so that a former MariaDB primary replicates from the end of its own binary log. MariaDB starts
 /// at the applier's last position, and a server that has only been a primary has no such position.
 pub const MARIADB_START_AT_OWN_END: &str = "SET GLOBAL gtid_slave_pos = @@global.gtid_current_pos";
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::reset_replica as forget_source;

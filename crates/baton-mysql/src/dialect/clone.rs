@@ -178,10 +178,3 @@ pub const NOT_RESTARTED: u16 = 3707;
 pub fn alike<'a>(text: impl Fn(&'static str) -> Option<String> + 'a) -> BTreeMap<String, String> {
     MATCHING_SETTING_NAMES.into_iter().map(|name| (name.to_owned(), text(name).unwrap_or_default())).collect()
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{
-    CloneParams as Copy, MATCHING_SETTING_NAMES as ALIKE_NAMES, MATCHING_SETTINGS as ALIKE,
-    NON_INNODB_TABLE as FOREIGN, SUPER_READ_ONLY as CLOSED,
-};

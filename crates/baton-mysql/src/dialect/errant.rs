@@ -69,10 +69,6 @@ pub fn ahead(newest: &str, log: &str) -> Option<u32> {
     wanted.checked_sub(number.parse().ok()?)
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ABORT_INJECTION as EMPTY_NO_MORE;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -274,7 +274,3 @@ fn commits(version: Version) -> String {
          OR PROCESSLIST_STATE = 'update' AND PROCESSLIST_TIME >= {stuck} AND PROCESSLIST_INFO LIKE '{canary}%')"
     )
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{ProbeRequest as Ask, ProbeSql as LookText, probe_sql as look};

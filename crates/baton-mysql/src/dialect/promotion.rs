@@ -202,7 +202,3 @@ pub fn epoch_write(epoch: Epoch, server: &str, old_primary: Option<&ServerAddr>)
 pub fn kill(id: u64) -> String {
     format!("KILL {id}")
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{create_epoch_table as epoch_table_make, epoch_sessions as claimants, set_deadline as note_deadline};

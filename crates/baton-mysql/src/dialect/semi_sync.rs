@@ -79,7 +79,3 @@ pub fn load_replica(naming: SemiSyncNaming) -> String {
 fn load((name, file): (&str, &str)) -> String {
     format!("INSTALL PLUGIN {name} SONAME {}", quote(file))
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::lossless as lasting;

@@ -63,7 +63,7 @@ fn with_port(text: &str, port: u16) -> Result<ServerAddr, AddrError> {
 ///
 /// # Errors
 /// [`Invalid::Address`].
-pub fn under_maintenance(
+pub(crate) fn under_maintenance(
     entries: &[Maintenance],
     known: &BTreeMap<ServerAddr, ServerFacts>,
     port: u16,

@@ -218,7 +218,3 @@ impl Records {
         ))
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{DelegationState as Found, delegation_state as found};

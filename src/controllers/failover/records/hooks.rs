@@ -115,7 +115,3 @@ impl Records {
         updated.map(drop).map_err(|error| update_error("MysqlFailover", name, error))
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::HookRunState as Ran;

@@ -233,7 +233,3 @@ fn to_status(rebuild: &Rebuild) -> RebuildStatus {
         message: Some(rebuild.message.clone()).filter(|message| !message.is_empty()),
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{RebuildPreconditions as Basis, must_keep_entry as stays};

@@ -193,9 +193,5 @@ impl ConsulKeys {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::ConsulKeys as Place;
-
 #[cfg(test)]
 mod tests;

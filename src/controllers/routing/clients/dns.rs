@@ -347,7 +347,3 @@ impl<'a> Session<'a> {
         Ok(found == BTreeSet::from([(wanted.data.to_string(), wanted.ttl)]))
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::DnsRoute as Place;

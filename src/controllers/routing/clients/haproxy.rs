@@ -136,9 +136,5 @@ impl BackendServer {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::BackendServer as Place;
-
 #[cfg(test)]
 mod tests;

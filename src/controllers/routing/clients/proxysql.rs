@@ -239,9 +239,5 @@ impl Members {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::AdminInterface as Place;
-
 #[cfg(test)]
 mod tests;

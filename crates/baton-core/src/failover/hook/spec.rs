@@ -55,7 +55,3 @@ pub struct Run {
     /// The event that triggers the hook run.
     pub on: Event,
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::HookSpec as Wanted;

@@ -241,10 +241,6 @@ fn left_behind(recovery: &Recovery) -> Vec<ServerAddr> {
     recovery.lost_replicas.iter().chain(unreached).cloned().collect()
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::VariableSource as About;
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;

@@ -289,7 +289,3 @@ fn not_moved_message(left: &[(&ServerAddr, &Fate)]) -> String {
         (false, more) => format!("replicas not moved: {}, and {more} more", named.join(", ")),
     }
 }
-
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::{RelocationRun as Course, RelocationStart as Beginning};

@@ -115,10 +115,6 @@ pub fn failed_again(channel: &Channel, at: Mono, since: Mono, slack_ms: u64) -> 
     channel.receiver == Receiver::Connecting && cannot && at.since_ms(since) >= retry_ms
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::SourceContact as Hearing;
-
 #[cfg(test)]
 mod tests {
     use super::*;

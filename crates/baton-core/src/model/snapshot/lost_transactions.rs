@@ -159,10 +159,6 @@ impl Snapshot {
     }
 }
 
-// Former names, kept so that programs written for earlier releases still compile.
-#[doc(hidden)]
-pub use self::LostTransactions as Forgot;
-
 #[cfg(test)]
 mod tests {
     use crate::{
