@@ -3,8 +3,7 @@
 
 pub mod change;
 pub mod claims;
-#[doc(hidden)]
-pub mod defaults;
+mod defaults;
 pub mod dereference;
 pub(crate) mod failpoint;
 mod grouped;

@@ -1,6 +1,7 @@
 //! Checks for safety rules whose removal does not break an invariant by itself. Each function returns whether its rule
 //! is in effect.
 
+use baton::core::model::policy::ReadOnlyPrimary;
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton::{
@@ -18,7 +19,7 @@ use baton::{
         model::{
             gtid::GtidSet,
             observation::{FailureKind, Receiver},
-            policy::{Mode, PromotionRule},
+            policy::PromotionRule,
             time::Mono,
             version::Version,
         },
@@ -93,6 +94,7 @@ fn outcome(replicas: &[(&str, &str, &str)]) -> Result<Chosen, NoCandidate> {
         policy: &policy,
         semi_sync: false,
         lossless: false,
+        required_set: None,
     });
     decision.outcome
 }
@@ -148,7 +150,7 @@ pub fn three_failovers_block_the_next() -> bool {
 pub fn incomplete_primary_stays_read_only() -> bool {
     let found = |more: bool| {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
-        policy.failover.read_only = Mode::Automatic;
+        policy.failover.read_only = ReadOnlyPrimary::Automatic;
         cluster.look();
         cluster.fail("p", FailureKind::Refused);
         cluster.look();

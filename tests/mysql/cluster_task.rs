@@ -98,7 +98,7 @@ impl Journal for World {
     async fn refuse(&self, _: &str, _: &str) -> Result<(), JournalError> {
         Ok(())
     }
-    async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, _: Option<&Membership>, _: Option<&Membership>) -> Result<(), JournalError> {
         Err(JournalError::Unavailable("this harness does not persist semi-sync membership".to_owned()))
     }
 

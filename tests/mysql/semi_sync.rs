@@ -44,7 +44,7 @@ impl Driver {
     async fn new(series: Series, replicas: u32, acks: u32) -> Self {
         let topology = Topology::start(&Options::new(series, replicas)).await.unwrap();
         let addrs = topology.addresses();
-        let mut policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1 }), ..policy() };
+        let mut policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1, lowers: false }), ..policy() };
         policy.servers = addrs.iter().map(|addr| (addr.clone(), Default::default())).collect();
         let mut snapshot = Snapshot { primary: addrs.first().cloned(), ..Snapshot::default() };
         snapshot.adopt(policy.servers.keys());
@@ -71,7 +71,7 @@ impl Driver {
         let mut refused = None;
         for _ in 0..60 {
             self.probe().await;
-            let Plan { record, duties } = plan(&self.snapshot, &self.policy);
+            let Plan { record, duties, .. } = plan(&self.snapshot, &self.policy);
             if let Some(record) = record {
                 self.done.push(format!("record {}", record.ackers.len()));
                 self.snapshot.ledger.written = Some(record);
@@ -226,10 +226,17 @@ async fn semi_sync_is_not_enabled_with_too_few_replicas() {
     assert_eq!(driver.state(), (Some(false), "TooFewAckers"));
     assert!(!driver.source().enabled);
     driver.writes(1).await;
-    driver.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+    driver.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false });
     driver.settle_until_durable().await;
     let ackers = BTreeSet::from([driver.addr(1)]);
-    let written = Membership { source: driver.addr(0), acks: 1, ackers, uuids: [].into() };
+    let written = Membership {
+        source: driver.addr(0),
+        acks: 1,
+        ackers,
+        uuids: [].into(),
+        persisted_read_only: Default::default(),
+        protection: None,
+    };
     assert_eq!(driver.snapshot.ledger.written, Some(written));
     assert!(driver.snapshot.at > Mono(0));
     driver.writes(2).await;

@@ -168,8 +168,7 @@ fn strip_defaults(schema: &Value, value: &mut Value) {
         Value::Object(fields) => fields.retain(|name, value| {
             let Some(schema) = schema.get("properties").and_then(|fields| fields.get(name)) else { return true };
             strip_defaults(schema, value);
-            let acts =
-                schema.get("enum").and_then(Value::as_array).is_some_and(|words| words.contains(&json!("DetectOnly")));
+            let acts = schema["enum"] == json!(["Automatic", "DetectOnly"]);
             let default = schema.get("default").filter(|_| !acts);
             default.is_none_or(|default| *value != json!({}) && value != default)
         }),

@@ -10,6 +10,7 @@ pub mod network;
 pub mod observation;
 pub mod pods;
 pub mod policy;
+pub mod protection;
 pub mod query;
 pub mod snapshot;
 pub mod time;

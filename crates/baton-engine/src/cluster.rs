@@ -75,7 +75,7 @@ enum Completion {
     /// Result of an action on a server, with the backoff to apply afterwards.
     Action(ServerAddr, Backoff, Result<Box<Observation>, ActionError>),
     /// Result of persisting the set of semi-sync replicas.
-    Members(Membership, Result<(), JournalError>),
+    Members(Option<Membership>, Result<(), JournalError>),
     /// Result of taking over or recreating the MysqlFailover record of an unfinished recovery.
     Claim(Result<Box<Recovery>, JournalError>),
     /// Result of ending the MysqlFailover record that a guided recovery has superseded.
@@ -168,6 +168,7 @@ impl<W: ClusterPorts> Cluster<W> {
             cached_state: None,
         };
         cluster.track_hold(now);
+        cluster.await_other_leader();
         cluster.restore_workload();
         cluster.adopt_semi_sync_replicas();
         cluster.remember_servers();
@@ -280,6 +281,8 @@ impl<W: ClusterPorts> Cluster<W> {
     fn pass(&mut self, now: Mono) {
         self.adopt_servers();
         self.advance_recovery();
+        self.snapshot.ledger.progress.epoch = self.epoch();
+        self.desired.policy.adapt_to(&self.snapshot);
         self.snapshot.workload.enter(self.epoch(), now);
         if self.has_unfinished_recovery() {
             self.snapshot.workload.interrupt(now);
@@ -287,8 +290,9 @@ impl<W: ClusterPorts> Cluster<W> {
         self.rescope();
         self.release_permit(now);
 
-        let Decision { mut view, next, record: members, outlook, put_off: postponed, calm, lost: primary_failed } =
+        let Decision { mut view, next, record, erases, outlook, put_off: postponed, calm, lost: primary_failed } =
             self.evaluate(now);
+        let members = record.map(Some).or(erases.then_some(None));
         let steady = (calm || self.is_idle_and_down()) && members.is_none() && self.operations.is_idle();
         self.scheduler.pass_ran(now, steady && self.background.is_empty() && !self.recovery.is_claiming());
 
@@ -347,7 +351,7 @@ impl<W: ClusterPorts> Cluster<W> {
         next: Next,
         mut outlook: RepairPlan,
         postponed: Option<Box<Checked>>,
-        members: Option<Membership>,
+        members: Option<Option<Membership>>,
     ) {
         // Relocations and repairs must not change the topology while a switchover's target is being moved.
         outlook.free &= !self.operations.target_moves.is_running();
@@ -380,12 +384,15 @@ impl<W: ClusterPorts> Cluster<W> {
         self.relocations.driver.stage = Stage::Idle;
         self.operations.abandon();
         self.snapshot.ledger.written = None;
+        self.await_other_leader();
     }
 
     /// Answers a failover or switchover request, starts or resumes a recovery, or starts housekeeping actions.
     fn execute_next(&mut self, now: Mono, until: Mono, next: Next) {
         match next {
             _ if self.recovery.is_claiming() => {}
+            // A recovery that was decided on the previous set of semi-sync replicas would be refused.
+            Next::Answer(_) | Next::Failover(_) if self.snapshot.ledger.writing && self.desired.policy.auto => {}
             Next::Answer(answer) => self.answer(now, answer),
             _ if now < self.recovery.not_before => {}
             Next::Resume(record) => self.resume(now, record),
@@ -398,10 +405,8 @@ impl<W: ClusterPorts> Cluster<W> {
             // accepts writes.
             Next::Duties(mut duties) if now < self.recovery.failover_not_before => {
                 let protects = |action: &Action| {
-                    matches!(
-                        action,
-                        Action::ForgetSource | Action::Fence | Action::GoOffline | Action::RestoreBinlogSync
-                    )
+                    matches!(action, Action::ForgetSource | Action::RestoreBinlogSync)
+                        || housekeeping::is_urgent(action)
                 };
                 duties.retain(|planned| protects(&planned.action) || housekeeping::moves_workload(&planned.action));
                 self.start_housekeeping(now, until, duties);

@@ -28,7 +28,7 @@ use baton_core::{
         id::ServerAddr,
         membership::Membership,
         observation::{FailureKind, Observation},
-        policy::Policy,
+        policy::{OldPrimary, Policy},
         snapshot::{Reach, Snapshot},
         time::Mono,
         topology::Topology,
@@ -41,6 +41,9 @@ use baton_core::{
     },
     rules::{Rule, holds},
 };
+
+const WATCHED: &str = "Baton watches this former primary, and fences it if it returns; to dismiss it, add it to \
+    discovery.ignore";
 
 /// The leader's next action.
 #[derive(Debug, Clone)]
@@ -66,6 +69,8 @@ pub struct Decision {
     pub next: Next,
     /// Set of semi-sync replicas that the leader should persist, if any.
     pub record: Option<Membership>,
+    /// Whether the leader should remove the persisted set of semi-sync replicas.
+    pub erases: bool,
     /// Planned relocations and replica repairs, which run in addition to `next`.
     pub outlook: RepairPlan,
     /// Check results of a requested switchover that cannot start yet.
@@ -104,17 +109,21 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
         None => next(snapshot, facts, &analyses, reason.effect(), reopening.as_ref()),
     };
     let no_action = matches!(&next, Next::Duties(duties) if duties.is_empty());
-    let calm = no_action && facts.recovering.is_none() && is_steady_state(snapshot, &analyses);
+    let is_settled = no_action && semi_sync::hurry_ms(snapshot, policy).is_none();
+    let calm = is_settled && facts.recovering.is_none() && is_steady_state(snapshot, &analyses);
     let failing = analyses.iter().any(|analysis| analysis.calls_for_failover());
     let urgent = !matches!(next, Next::Duties(_)) || failing || facts.history.unfinished.is_some();
     let urgent = urgent || snapshot.other_owner().is_some();
-    let record = semi_sync::plan(snapshot, policy).record;
+    let semi_sync::Plan { record, erases, .. } = semi_sync::plan(snapshot, policy);
     let record = record.or_else(|| housekeeping::succession(snapshot, policy, history.last.as_ref()));
-    let record = record.filter(|_| !urgent && !policy.paused);
+    let (record, erases) = (record.filter(|_| !urgent), erases && !urgent);
     let mut outlook = plan_repairs(snapshot, facts, topology, &analyses, urgent || facts.recovering.is_some());
     if let Some(Reopening::Held(addr, reason)) = reopening.filter(|_| facts.recovering.is_none()) {
         outlook.reasons.insert(addr, reason);
     }
+    let unlisted =
+        |addr: &&ServerAddr| !policy.servers.contains_key(*addr) && is_watched(snapshot, policy, history, addr);
+    outlook.reasons.extend(snapshot.servers.keys().filter(unlisted).map(|addr| (addr.clone(), WATCHED.to_owned())));
     // A forbidden MysqlFailover record and a hook that would veto change only the reported readiness. A failover is
     // still attempted.
     let readiness = match &history.barred {
@@ -123,7 +132,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     };
     let mut view = view(snapshot, facts, topology, &analyses, readiness);
     explain(&mut view, &outlook.reasons);
-    let decision = Decision { view, next, record, outlook, put_off, calm, lost: failing };
+    let decision = Decision { view, next, record, erases, outlook, put_off, calm, lost: failing };
     if policy.forbids_writes() { standby::restrict(decision, snapshot, facts) } else { decision }
 }
 
@@ -165,7 +174,7 @@ fn next(
             Next::Duties(duties)
         }
         None if let Some(Reopening::Due(analysis)) = reopening => Next::Reopen(analysis.clone()),
-        None if facts.desired.policy.paused => Next::Duties(Vec::new()),
+        None if policy.paused => Next::Duties(semi_sync::plan(snapshot, policy).duties),
         None => {
             let mut duties = analysis::source_tests(snapshot, policy, analyses);
             duties.extend(analysis::receivers_to_restart(snapshot, policy, analyses));
@@ -213,6 +222,28 @@ fn took_part_in_epoch(snapshot: &Snapshot, old: &ServerAddr, new: &ServerAddr, l
         Some(_) => true,
         None => last.and_then(|last| last.promoted_set.as_ref()).is_none_or(|set| has.contains(set)),
     }
+}
+
+/// Checks whether a server stays in the cluster although the spec does not list it, because a recovery has replaced it
+/// and it could return writable. That ends when it replicates, another server has its address, or a user dismisses it.
+///
+/// A deleted pod does not return at its address.
+#[must_use]
+pub fn is_watched(snapshot: &Snapshot, policy: &Policy, history: &History, addr: &ServerAddr) -> bool {
+    let primary = snapshot.primary.as_ref().and_then(|primary| snapshot.last(primary));
+    let is_same = |seen: &Observation| {
+        let uuid = &seen.identity.uuid;
+        let wrote = |primary: &Observation| !primary.executed.union(&primary.written).of_source(uuid).is_empty();
+        history.last.as_ref().is_some_and(|last| last.old_primary_uuid.as_ref() == Some(uuid))
+            || primary.is_some_and(wrote)
+    };
+    let has_source = |seen: &Observation| seen.settings.closed() && !seen.channels.is_empty();
+    history.replaced(addr)
+        && snapshot.primary.as_ref() != Some(addr)
+        && !policy.has_pods()
+        && !policy.discovery.ignores(addr)
+        && policy.failover.old_primary != OldPrimary::Leave
+        && snapshot.last(addr).is_none_or(|seen| is_same(seen) && !has_source(seen))
 }
 
 /// Returns the servers to add to the cluster and the servers to remove from it.

@@ -130,12 +130,12 @@ pub trait Journal: Send + Sync + 'static {
         async { Ok(()) }
     }
 
-    /// Updates the persisted set of semi-sync replicas by compare-and-swap, expecting `from`. Also succeeds if the set
-    /// already equals `to`.
+    /// Updates the persisted set of semi-sync replicas by compare-and-swap, expecting `from`. `None` removes it.
+    /// Also succeeds if the set already equals `to`. Fails if a recovery has begun since `to` was planned.
     fn members(
         &self,
         from: Option<&Membership>,
-        to: &Membership,
+        to: Option<&Membership>,
     ) -> impl Future<Output = Result<(), JournalError>> + Send;
 
     /// Routes write traffic to `primary`, or to no server if it is `None`.

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use baton_core::model::{
-    id::ServerAddr,
-    policy::{Mode, Policy},
-    snapshot::{Reach, ServerState, Snapshot},
+use baton_core::{
+    maintain::semi_sync,
+    model::{
+        id::ServerAddr,
+        policy::{Mode, Policy},
+        snapshot::{Reach, ServerState, Snapshot},
+    },
 };
 
 /// Pause between probes while the primary is failing its probes, in milliseconds.
@@ -70,7 +73,10 @@ pub fn probe_schedule(snapshot: &Snapshot, policy: &Policy, recovering: bool) ->
         hurry_ms: if recovering {
             Some(RECOVERING_MS)
         } else {
-            primary.is_some_and(recently_failing).then_some(FAILING_MS)
+            primary
+                .is_some_and(recently_failing)
+                .then_some(FAILING_MS)
+                .or_else(|| semi_sync::hurry_ms(snapshot, policy))
         },
         lag: primary.is_none_or(|state| state.answering().is_some() && state.stall.is_none()),
         closes: None,

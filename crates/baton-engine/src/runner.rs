@@ -332,7 +332,7 @@ mod tests {
             Ok(())
         }
 
-        async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
+        async fn members(&self, _: Option<&Membership>, _: Option<&Membership>) -> Result<(), JournalError> {
             Ok(())
         }
 

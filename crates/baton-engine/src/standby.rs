@@ -35,6 +35,7 @@ pub(crate) fn restrict(mut decision: Decision, snapshot: &Snapshot, facts: &Fact
     };
     (decision.put_off, decision.outlook) = (None, RepairPlan::default());
     // The proof that a demoted primary has every commit relies on its semi-sync membership.
+    decision.erases &= policy.instances.standby == Some(Mode::Demoting);
     decision.record.take_if(|_| policy.instances.standby != Some(Mode::Demoting));
     describe(&mut decision.view, snapshot, facts);
     decision

@@ -63,7 +63,7 @@ impl Journal for Standby {
         panic!("a standby must not refuse requests")
     }
 
-    async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, _: Option<&Membership>, _: Option<&Membership>) -> Result<(), JournalError> {
         Err(JournalError::Lost("a standby".to_owned()))
     }
 

@@ -16,6 +16,8 @@ pub struct Checkup {
     pub lacks: Vec<&'static str>,
     /// The variables among `super_read_only` and `skip_replica_start` that will be off after the next restart.
     pub open_at_start: Vec<&'static str>,
+    /// Whether the server is not known to restart read-only, and loads persisted variables.
+    pub may_persist_read_only: bool,
     /// Whether a statement failed within the last four minutes because a disk or a table was full.
     pub full: bool,
 }
@@ -44,6 +46,7 @@ pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, Sess
     Ok(Checkup {
         lacks,
         open_at_start: ["super_read_only", "skip_replica_start"].into_iter().filter(off).collect(),
+        may_persist_read_only: row.flag(&["persists"]) == Some(true) && row.flag(&["super_read_only"]) != Some(true),
         full: row.flag(&["full"]).unwrap_or(false),
     })
 }
@@ -58,13 +61,16 @@ pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, Sess
 /// continuous finding.
 fn text(version: Version) -> String {
     let persisted = |name: &str| {
-        format!("(SELECT VARIABLE_VALUE FROM performance_schema.persisted_variables WHERE VARIABLE_NAME = '{name}')")
+        format!(
+            "(SELECT VARIABLE_VALUE FROM performance_schema.persisted_variables WHERE VARIABLE_NAME = '{name}' \
+            AND @@persisted_globals_load)"
+        )
     };
     let starts = if version.has_replica_variables() { "@@skip_replica_start" } else { "NULL" };
     format!(
         "SELECT IFNULL({}, (SELECT IF(SUM(VARIABLE_SOURCE = 'DYNAMIC') > 0, NULL, @@global.super_read_only) \
          FROM performance_schema.variables_info WHERE VARIABLE_NAME IN ('read_only', 'super_read_only'))) AS super_read_only, \
-         IFNULL({}, {starts}) AS skip_replica_start, \
+         IFNULL({}, {starts}) AS skip_replica_start, @@persisted_globals_load AS persists, \
          (SELECT COUNT(*) > 0 FROM performance_schema.events_errors_summary_global_by_error \
          WHERE ERROR_NUMBER IN (1021, 1114, 3675) AND UNIX_TIMESTAMP(LAST_SEEN) >= UNIX_TIMESTAMP() - 240) AS full",
         persisted("super_read_only"),

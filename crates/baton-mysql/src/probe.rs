@@ -366,6 +366,7 @@ impl ProbeResult {
             binlog_sync: binlog_sync::state(self.version, flush("sync_binlog"), flush("flush_log")),
             free_connections: free_connections(&row, cache),
             relay_log_in_doubt: flush("sync_relay_log") == RELAY_LOG_IN_DOUBT,
+            loses_writes_with_host: ["sync_binlog", "flush_log", "sync_relay_log"].into_iter().any(|it| flush(it) != 1),
             ..setup::read(cache, self.version, &executed)
         };
         Ok(Box::new(Observation {
@@ -481,7 +482,7 @@ fn written(row: &Named<'_>) -> Option<GtidSet> {
 }
 
 /// Strips the port from a process list's `host:port`. A host without a port is returned unchanged.
-fn host_part(text: &str) -> String {
+pub(crate) fn host_part(text: &str) -> String {
     match text.rsplit_once(':') {
         Some((host, port)) if port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']')) => {
             host.trim_start_matches('[').trim_end_matches(']').to_owned()

@@ -18,7 +18,7 @@ use super::{
     session::Session,
 };
 use baton_core::model::{
-    observation::{AccountEntry, AccountProblem, Events, FilterKind, Filters},
+    observation::{AccountEntry, AccountProblem, Administrators, Events, FilterKind, Filters},
     version::Flavor,
 };
 
@@ -47,6 +47,7 @@ pub struct Survey {
     pub(crate) has_long_binlog: bool,
     /// The result of [`replication_accounts`], which is read only where a test login cannot replace it.
     pub(crate) accounts: Option<Vec<AccountEntry>>,
+    pub(crate) administrators: Administrators,
     /// The addresses to which the server's host name resolves.
     pub(crate) ip_addresses: BTreeSet<String>,
 }
@@ -98,8 +99,16 @@ pub(crate) async fn take(session: &mut Session, mut filters: Filters) -> Result<
         has_epoch_table: query_number(session, promotion::EPOCH_TABLE).await? == Some(1),
         has_long_binlog: has_long_binlog(session).await?,
         accounts: None,
+        administrators: administrators(session).await?,
         ip_addresses: BTreeSet::new(),
     })
+}
+
+async fn administrators(session: &mut Session) -> Result<Administrators, SessionError> {
+    let Some(text) = sql::administrators(session.version) else { return Ok(Administrators::default()) };
+    let found = session.optional_rows("the query for accounts that bypass read_only", &text, STATEMENT_MS).await?;
+    let names = |rows: Vec<Row>| rows.iter().filter_map(|row| Named(row).text(&["account"])).collect();
+    Ok(found.map(names).map_or(Administrators::Unreadable, Administrators::Listed))
 }
 
 async fn has_long_binlog(session: &mut Session) -> Result<bool, SessionError> {

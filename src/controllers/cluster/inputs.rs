@@ -14,7 +14,7 @@ pub(crate) fn desired(spec: &validation::Desired) -> Desired {
     Desired {
         // If the operator does not manage semi-sync, the persisted set of semi-sync replicas is not maintained and may
         // be stale. Ignore it.
-        semi_sync: spec.semi_sync.clone().filter(|_| spec.policy.semi_sync.is_some()),
+        semi_sync: spec.semi_sync.clone(),
         known: spec.known.clone(),
         workload: spec.workload.clone(),
         ..Desired::new(spec.policy.clone(), spec.primary.clone(), spec.epoch)

@@ -257,7 +257,9 @@ impl LoopState {
 
     async fn update_clusters(&mut self, found: impl Iterator<Item = &DeserializeGuard<MysqlCluster>>) {
         let found: Vec<_> = found.collect();
-        self.controller.finalizers.track_clusters(found.iter().map(|guard| guard.meta()));
+        let has_changes =
+            |it: &DeserializeGuard<MysqlCluster>| it.0.as_ref().is_ok_and(MysqlCluster::has_changed_servers);
+        self.controller.finalizers.track_clusters(found.iter().map(|it| (it.meta(), has_changes(it))));
         let (mut present, mut unreadable) = (BTreeMap::new(), BTreeMap::new());
         for guard in found {
             match &guard.0 {

@@ -244,7 +244,7 @@ impl Journal for ClusterPorts {
         passing("Report", Box::pin(operations.report(report))).await
     }
 
-    async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, from: Option<&Membership>, to: Option<&Membership>) -> Result<(), JournalError> {
         passing("Members", Box::pin(self.records.members(from, to))).await
     }
 

@@ -114,8 +114,7 @@ pub(crate) fn is_managed(cluster: &MysqlCluster) -> Option<bool> {
     let Some(status) = cluster.status.as_ref().filter(|status| !status.conditions.is_empty()) else {
         return Some(false);
     };
-    let only_defaulted = status.observed_generation == Some(1) && super::defaults::is_only_change(&cluster.metadata);
-    let current = status.observed_generation == cluster.metadata.generation || only_defaulted;
+    let current = status.observed_generation == cluster.metadata.generation;
     current.then(|| status.conditions.iter().all(|condition| condition.reason != NOT_SERVED))
 }
 
@@ -223,7 +222,7 @@ fn keeps_epoch_holder(given: &FailoverSummary, stored: Option<&FailoverSummary>)
 /// Returns the values of `status.effective`.
 pub(super) fn effective(spec: &MysqlClusterSpec) -> EffectiveSettings {
     EffectiveSettings {
-        durability_mode: format!("{:?}", spec.durability.mode),
+        durability_mode: format!("{:?}", spec.durability_mode()),
         detection_tier: format!("{:?}", spec.detection.tier),
         replication_settings: format!("{:?}", spec.detection.replication_settings),
         read_only_primary: format!("{:?}", spec.failover.read_only_primary),

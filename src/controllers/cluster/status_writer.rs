@@ -27,10 +27,7 @@ use crate::{
         status::update_from,
         stored_cluster::{StoredCluster, clusters, parse_spec},
     },
-    v1alpha1::{
-        MysqlClusterStatus,
-        mysql_cluster::{DurabilityMode, status::EffectiveSettings},
-    },
+    v1alpha1::{MysqlClusterStatus, mysql_cluster::status::EffectiveSettings},
 };
 
 /// Minimum time between two ordinary status writes.
@@ -57,9 +54,6 @@ const RECOVERY_PACE: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 struct Stored {
     status: Option<MysqlClusterStatus>,
-    /// The stored spec does not enable semi-sync, so `status.semiSync` must be removed. This is read from the stored
-    /// object because the engine's view may be older than its spec.
-    ends_semi_sync: bool,
     /// The settings of the stored spec, or `None` if it cannot be parsed.
     settings: Option<EffectiveSettings>,
     generation: Option<i64>,
@@ -68,15 +62,13 @@ struct Stored {
 impl Stored {
     fn of(object: &StoredCluster) -> Self {
         let spec = parse_spec(object);
-        let ends_semi_sync = spec.as_ref().is_some_and(|spec| spec.durability.mode != DurabilityMode::SemiSync);
         let (settings, generation) = (spec.as_ref().map(effective), object.metadata.generation);
-        Self { status: object.status.clone(), ends_semi_sync, settings, generation }
+        Self { status: object.status.clone(), settings, generation }
     }
 
     /// Returns the status to write, or `None` if the stored status is up to date.
     fn update(&self, input: &StatusInput) -> Option<MysqlClusterStatus> {
         let mut status = render(input, &self.status.clone().unwrap_or_default(), Timestamp::now());
-        status.semi_sync.take_if(|_| self.ends_semi_sync);
         // While a spec is rejected or has not been processed, the previous one stays in effect.
         let accepted =
             (input.problem.is_none() || without_instances(input).is_some()) && input.generation == self.generation;
@@ -95,7 +87,6 @@ pub struct StatusWriter {
     newest: Option<Stored>,
     pace: Duration,
     permits: WritePermits,
-    stores_defaults: bool,
 }
 
 impl StatusWriter {
@@ -108,7 +99,6 @@ impl StatusWriter {
             newest: None,
             pace: PACE,
             permits: WritePermits::default(),
-            stores_defaults: false,
         }
     }
 
@@ -116,13 +106,6 @@ impl StatusWriter {
     #[must_use]
     pub(crate) fn with_permits(self, permits: WritePermits) -> Self {
         Self { permits, ..self }
-    }
-
-    /// Makes the writer also store the [`defaults`] in the spec. It reads the object after every change of the spec
-    /// anyway, and the defaults are then present before the first status is.
-    #[must_use]
-    pub(crate) fn storing_defaults(self) -> Self {
-        Self { stores_defaults: true, ..self }
     }
 
     /// Overrides the minimum time between two ordinary writes.
@@ -220,13 +203,10 @@ impl StatusWriter {
             return Ok(false);
         }
         let mut object = self.read().await?;
-        let defaulted = match self.stores_defaults {
-            true => Box::pin(defaults::store(&self.api, &self.key, &mut object)).await,
-            false => Ok(()),
-        };
+        let removed = Box::pin(defaults::remove(&self.api, &self.key, &mut object)).await;
         let wrote = self.replace(object, input).await?;
         // The status does not depend on the defaults. Without the cached copy, the retry reads the object again.
-        defaulted.inspect_err(|_| self.newest = None).map(|()| wrote)
+        removed.inspect_err(|_| self.newest = None).map(|()| wrote)
     }
 
     /// Writes the status by compare-and-swap, starting from `object`.

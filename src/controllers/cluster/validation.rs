@@ -166,6 +166,7 @@ pub(crate) fn validate(
         failover: failover::failover(spec),
         replication_account: secrets.credentials.text_opt("replication-username")?.is_some(),
         semi_sync: failover::semi_sync(spec),
+        auto: spec.durability_mode() == wire::DurabilityMode::Auto,
         repair_replicas: spec.repair.replicas == wire::RepairMode::Repair,
         paused: spec.paused,
         all_paused: None,
@@ -174,6 +175,7 @@ pub(crate) fn validate(
         verification: verification(&spec.tls),
         instances: instance_policy(cluster, secrets)?,
     };
+    failover::release_if_deleted(&mut policy, cluster);
     policy.promotion.rules.extend(members::adoption_rule(cluster));
     // The other side of a standby replicates from this cluster, but is no part of it.
     policy.discovery.follow &= status.standby.is_none();
@@ -356,7 +358,7 @@ fn connect(
         queries,
         lag_query: spec.promotion.lag_query.clone(),
         read_replica_hosts: spec.discovery.from == wire::DiscoverFrom::ReplicaHosts,
-        keeps_semi_sync: spec.durability.mode == wire::DurabilityMode::SemiSync,
+        keeps_semi_sync: failover::semi_sync(spec).is_some(),
         heartbeat_ms: failover::detection(spec).heartbeat_ms,
         check_factor: failover::check_factor(spec),
     })

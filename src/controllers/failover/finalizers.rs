@@ -1,4 +1,5 @@
-//! Keeps the recovery finalizer on a `MysqlCluster` and its `MysqlFailover` while the recovery runs, and no longer.
+//! Keeps the recovery finalizer on a `MysqlCluster` and its `MysqlFailover` while the recovery runs. A
+//! `MysqlCluster` also keeps it while Baton would have to restore settings of its servers.
 //!
 //! The executor of a recovery normally adds and removes the finalizer itself. This task corrects what the executor leaves:
 //! after a crash, a failed patch or a Job, and when a deletion has waited for its time limit. It works from the watches, so
@@ -31,7 +32,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// How long a finalizer must be wrong before it is corrected. The two watches are not ordered with each other, and a patch
 /// must not conflict with the executor's writes at the start of a recovery.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Longest time by which the finalizer delays a deletion while the recovery is blocked.
+/// Longest time by which the finalizer delays a deletion while the recovery is blocked, or settings are restored.
 const BLOCKED_LIMIT: SignedDuration = SignedDuration::from_secs(30);
 /// Longest time by which the recovery finalizer delays a deletion in any case.
 const LIMIT: SignedDuration = SignedDuration::from_mins(5);
@@ -44,7 +45,8 @@ pub struct Finalizers(Arc<Mutex<Tracked>>);
 
 #[derive(Debug, Default)]
 struct Tracked {
-    clusters: BTreeMap<ClusterKey, ObjectMeta>,
+    /// Each cluster, and whether Baton has changed settings of its servers.
+    clusters: BTreeMap<ClusterKey, (ObjectMeta, bool)>,
     /// The `MysqlFailover` records whose recovery is running or that have the finalizer.
     records: Vec<Record>,
 }
@@ -100,8 +102,8 @@ impl Finalizers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn track_clusters<'a>(&self, all: impl Iterator<Item = &'a ObjectMeta>) {
-        self.lock().clusters = all.map(|meta| (key(meta), trimmed(meta))).collect();
+    pub(crate) fn track_clusters<'a>(&self, all: impl Iterator<Item = (&'a ObjectMeta, bool)>) {
+        self.lock().clusters = all.map(|(meta, has_changes)| (key(meta), (trimmed(meta), has_changes))).collect();
     }
 
     pub(crate) fn track_records(&self, all: &[&DeserializeGuard<MysqlFailover>]) {
@@ -152,8 +154,9 @@ impl Tracked {
                 limits.entry(cluster).or_default().insert(*limit);
             }
         }
-        for (cluster, meta) in &self.clusters {
-            check(Kind::Cluster, meta, limits.get(cluster).and_then(BTreeSet::last).copied());
+        for (cluster, (meta, has_changes)) in &self.clusters {
+            let recovery = limits.get(cluster).and_then(BTreeSet::last).copied();
+            check(Kind::Cluster, meta, recovery.max(has_changes.then_some(BLOCKED_LIMIT)));
         }
         found
     }
@@ -171,7 +174,8 @@ impl Correction {
             Ok(_) if self.expired => {
                 tracing::warn!(
                     kind, %object,
-                    "allowing deletion during an unfinished recovery; check the replicas for stopped receiver threads"
+                    "allowing deletion before a recovery has ended or the servers' settings are restored; check the \
+                     receiver threads, and semi-sync on the primary"
                 );
             }
             Err(error) if !error.is_conflict() && !error.is_not_found() => {

@@ -419,6 +419,7 @@ fn epoch_swap(
             Ok(Swap::Write(status))
         }
         std::cmp::Ordering::Less => {
+            membership::carry_protection(&mut status, recovery)?;
             status.epoch = Some(wanted);
             status.last_failover = Some(FailoverSummary {
                 record: name.to_owned(),

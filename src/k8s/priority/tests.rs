@@ -250,7 +250,7 @@ impl Journal for FakePorts {
     async fn refuse(&self, name: &str, reason: &str) -> Result<(), JournalError> {
         Box::pin(self.records.refuse(name, reason)).await
     }
-    async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, from: Option<&Membership>, to: Option<&Membership>) -> Result<(), JournalError> {
         Box::pin(self.records.members(from, to)).await
     }
     async fn route(&self, primary: Option<&ServerAddr>) -> Result<(), JournalError> {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs};
 
-use baton::controllers::cluster::defaults;
+use baton::api::mysql_cluster::instances::defaults::DEPENDENT;
 use proptest::{
     strategy::{Strategy, ValueTree},
     string::string_regex,
@@ -73,27 +73,19 @@ fn a_narrowed_schema_is_detected() {
     assert_eq!(narrowed("", &lenient, &strict), [".default", ".maxLength", ".minLength", ".pattern"]);
 }
 
-/// Adds the defaults that the operator stores in a cluster with this `spec` to the schema of that spec.
-fn add_stored_defaults(schema: &mut Value, spec: &Value) {
-    let patch = defaults::patch(&Default::default(), spec).unwrap_or_default();
-    for (section, fields) in patch["spec"].as_object().into_iter().flatten() {
+/// Removes the defaults that now depend on other fields from the released schema of a cluster's spec.
+fn remove_dependent_defaults(schema: &mut Value) {
+    for (section, field) in DEPENDENT {
         let section = &mut schema["properties"][section];
-        for (field, value) in fields.as_object().unwrap() {
-            (section["default"][field], section["properties"][field]["default"]) = (value.clone(), value.clone());
-        }
+        section["default"].as_object_mut().map(|fields| fields.remove(field));
+        section["properties"][field].as_object_mut().map(|keys| keys.remove("default"));
     }
 }
 
 #[test]
 fn released_definitions_are_only_extended() {
     const SCHEMA: &str = "/versions/0/schema/openAPIV3Schema";
-    // A schema has the defaults that all clusters of its release share. The first release had no instances.
-    for (release, kinds, spec) in [
-        ("6b150e1", 6, json!({})),
-        ("0b8b100", 10, json!({ "instances": {} })),
-        ("fe3853c", 10, json!({ "instances": {} })),
-        ("dc66a1c", 10, json!({ "instances": {} })),
-    ] {
+    for (release, kinds) in RELEASES.into_iter().zip([6, 10, 10, 10]) {
         let released = read_lines(release, "crds.jsonl");
         assert_eq!(released.len(), kinds);
         for then in released {
@@ -102,11 +94,11 @@ fn released_definitions_are_only_extended() {
             for part in ["/group", "/names", "/scope", "/versions/0/name", "/versions/0/subresources/status"] {
                 assert_eq!(now["spec"].pointer(part), then.pointer(part), "{release} {name}");
             }
-            let mut schema = now["spec"].pointer(SCHEMA).unwrap().clone();
+            let mut schema = then.pointer(SCHEMA).unwrap().clone();
             if name == "mysqlclusters" {
-                add_stored_defaults(&mut schema["properties"]["spec"], &spec);
+                remove_dependent_defaults(&mut schema["properties"]["spec"]);
             }
-            assert_eq!(narrowed(name, then.pointer(SCHEMA).unwrap(), &schema), [""; 0], "{release}");
+            assert_eq!(narrowed(name, &schema, now["spec"].pointer(SCHEMA).unwrap()), [""; 0], "{release}");
         }
     }
 }

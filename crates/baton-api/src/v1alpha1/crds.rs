@@ -61,9 +61,9 @@ pub fn definitions() -> Result<Vec<CustomResourceDefinition>, RenderError> {
     normalised.collect()
 }
 
-/// Removes the defaults that depend on `spec.instances` from the schema of `spec`.
+/// Removes the defaults that depend on other fields from the schema of `spec`.
 fn remove_dependent_defaults(spec: &mut Value) {
-    for (section, field, _) in DEPENDENT {
+    for (section, field) in DEPENDENT {
         for (path, key) in [("default".to_owned(), field), (format!("properties/{field}"), "default")] {
             if let Some(Value::Object(object)) = spec.pointer_mut(&format!("/properties/{section}/{path}")) {
                 object.remove(key);

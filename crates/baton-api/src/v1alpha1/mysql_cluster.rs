@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 pub use backup::{Backup, Restore};
 pub use export::{Export, S3Export};
 pub use failover::{
-    DataLoss, Detection, Durability, DurabilityMode, Executor, Failover, Mode, OldPrimary, Rebuild,
+    DataLoss, Detection, Durability, DurabilityMode, Executor, Failover, Mode, OldPrimary, ReadOnlyPrimary, Rebuild,
     ReplicationSettings, Tier, WriteCanary,
 };
 pub use hooks::{Hook, Rfc2136};
@@ -85,9 +85,8 @@ pub(crate) fn mysql_port() -> u16 {
 #[schemars(!remote)]
 #[x_kube(validation = ("has(self.servers) != has(self.podSelector) || has(self.instances) && !has(self.servers)", "exactly one of servers and podSelector must be set, unless Baton creates all servers (instances)"))]
 #[x_kube(validation = ("has(self.credentials) || !has(self.servers) && !has(self.podSelector)", "servers and podSelector require credentials"))]
-#[x_kube(validation = ("!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count != 2 || has(self.durability.mode)", "two instances require an explicit durability.mode: with SemiSync, commits stop while either server is down; with AsFound, a failover can lose confirmed writes"))]
-#[x_kube(validation = ("!(has(self.durability.acks) || has(self.durability.zones)) || (has(self.durability.mode) ? self.durability.mode == 'SemiSync' : has(self.instances) && !has(self.servers) && !has(self.podSelector) && self.instances.count > 1)", "durability.acks and durability.zones require durability.mode SemiSync"))]
-#[x_kube(validation = ("!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count < 1 || (has(self.durability.mode) ? self.durability.mode != 'SemiSync' : self.instances.count == 1) || self.instances.count > (has(self.durability.acks) ? self.durability.acks : 1)", "with durability.mode SemiSync, instances.count must be greater than durability.acks"))]
+#[x_kube(validation = ("!(has(self.durability.acks) || has(self.durability.zones)) || (has(self.durability.mode) ? self.durability.mode == 'SemiSync' : has(self.instances) && !has(self.servers) && !has(self.podSelector) && self.instances.count > 2)", "durability.acks and durability.zones require durability.mode SemiSync"))]
+#[x_kube(validation = ("!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count < 1 || (has(self.durability.mode) ? self.durability.mode != 'SemiSync' : self.instances.count <= 2) || self.instances.count > (has(self.durability.acks) ? self.durability.acks : 1)", "with durability.mode SemiSync, instances.count must be greater than durability.acks"))]
 #[x_kube(validation = ("!has(self.failover.rebuild) || self.failover.rebuild != 'Clone' || ((has(self.failover.export) || has(self.instances)) && self.failover.oldPrimary == 'Rejoin')", "failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export, which exports errant transactions before the clone overwrites them"))]
 #[x_kube(validation = ("!has(oldSelf.instances) || (has(self.instances) ? self.port == oldSelf.port : oldSelf.instances.stopped)", "port cannot change while instances is set, and instances can be removed only after instances.stopped was set to true"))]
 #[x_kube(validation = ("!has(self.podSelector) || (has(self.podSelector.matchLabels) && size(self.podSelector.matchLabels) > 0) || (has(self.podSelector.matchExpressions) && size(self.podSelector.matchExpressions) > 0)", "podSelector must not be empty: it would select every pod of the namespace"))]

@@ -92,9 +92,14 @@ pub(super) const DIFFERENT: &[(&[&str], &str)] = &[
     ),
     (
         &["master_binlog_dir"],
-        "MHA fetches unreplicated transactions from a dead primary's host; Baton does not. Set durability.mode to \
-         SemiSync so that every confirmed write is on a replica, and failover.export to export transactions found \
-         on the old primary later",
+        "MHA fetches unreplicated transactions from a dead primary's host; Baton does not. Set \
+         failover.export to export transactions found on the old primary later",
+    ),
+    (
+        &[],
+        "MHA promotes a replica even if that loses confirmed writes; with failover.mode Automatic, Baton turns on \
+         lossless semi-sync, and fails over only while it protects the primary. For MHA's behavior, set durability.mode \
+         to AsFound and failover.dataLoss to Accept",
     ),
     (&["ping_interval"], "MHA pings every 3s; Baton probes every 500ms, and detects a closed connection immediately"),
     (&["ignore_fail"], "MHA does not fail over while a replica is broken; Baton does"),

@@ -96,8 +96,8 @@ impl<'a> Specs<'a> {
         if self.automatic {
             spec.failover.mode = self.mode(PRIMARY, &self.primary, cluster, report);
             spec.failover.intermediate = self.mode(INTERMEDIATE, &self.intermediate, cluster, report);
-            if self.file.flag("RecoverNonWriteableMaster") {
-                spec.failover.read_only_primary = spec.failover.mode;
+            if self.file.flag("RecoverNonWriteableMaster") && spec.failover.mode == Mode::Automatic {
+                spec.failover.read_only_primary = baton_api::v1alpha1::mysql_cluster::ReadOnlyPrimary::Automatic;
             }
         }
         spec

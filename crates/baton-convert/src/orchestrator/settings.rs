@@ -22,7 +22,13 @@ pub const DIFFERENT: &[(&[&str], &str)] = &[
     (
         &["RecoverIntermediateMasterClusterFilters"],
         "orchestrator does not relocate the replicas of a dead intermediate primary by default; Baton does, \
-         unless failover.intermediate is DetectOnly",
+         unless failover.intermediate or, without it, failover.mode is DetectOnly",
+    ),
+    (
+        &[],
+        "orchestrator promotes a replica even if that loses confirmed writes; with failover.mode Automatic, Baton turns \
+         on lossless semi-sync, and fails over only while it protects the primary. For orchestrator's behavior, set \
+         durability.mode to AsFound and failover.dataLoss to Accept",
     ),
     (
         &["DelayMasterPromotionIfSQLThreadNotUpToDate", "FailMasterPromotionIfSQLThreadNotUpToDate"],

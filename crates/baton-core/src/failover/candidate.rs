@@ -65,6 +65,8 @@ pub struct SelectionInput<'a> {
     pub old: Option<&'a Observation>,
     /// GTID set that the old primary is known to have had.
     pub old_set: Option<&'a GtidSet>,
+    /// The part of `old_set` that is too old to be lost. If `None`, no known transaction may be lost.
+    pub required_set: Option<&'a GtidSet>,
     /// Current state of the old primary's replicas. In a failover, it is read after their receivers were stopped.
     pub replicas: &'a BTreeMap<ServerAddr, Observation>,
     /// Replicas that cannot be probed, with the reason.
@@ -122,6 +124,12 @@ pub enum NoCandidate {
     /// The old primary was seen to have transactions that no eligible replica has.
     #[error("no eligible replica has all of the old primary's committed transactions ({0} missing)")]
     KnownLoss(u64),
+    /// Every eligible replica lacks transactions that the old primary had long before it failed.
+    #[error(
+        "every eligible replica lacks more than the last 10 s of the old primary's transactions ({0} missing); to \
+         accept that, use `kubectl baton recover`, or set failover.dataLoss to Accept"
+    )]
+    OldLoss(u64),
     /// Data loss is neither known nor ruled out, and `failover.dataLoss` is `Refuse`.
     #[error("confirmed writes could be lost, and failover.dataLoss is Refuse")]
     MayLose,

@@ -30,6 +30,7 @@ mod own_transactions;
 mod persist;
 mod promote;
 mod promoted_set;
+mod protection;
 mod readdress;
 mod reopen;
 mod repoint;
@@ -49,6 +50,7 @@ pub use backlog::LAG_MAX_MS;
 pub use blocked::{blocked_reason, without_remedy};
 pub use kind::RecoveryKind;
 pub use persist::Stored;
+pub use protection::Outdated;
 pub use timings::Timings;
 
 use std::collections::BTreeMap;
@@ -337,6 +339,10 @@ pub struct Recovery {
     /// executor may never have probed that server. `None` if it was never probed, or if the set is longer than
     /// [`Self::SET_LEN_MAX`].
     pub old_primary_set: Option<GtidSet>,
+    /// The part of `old_primary_set` that was ten seconds old, and that the new primary must have unless the spec accepts
+    /// data loss. `None` with lossless semi-sync, and in the same cases as `old_primary_set`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub required_set: Option<GtidSet>,
     /// For a forced failover or a switchover: whether the old primary was found dead and has not responded since.
     pub old_primary_dead: bool,
     /// Server chosen as the new primary.
@@ -362,6 +368,12 @@ pub struct Recovery {
     pub wait_count: u32,
     /// Whether the semi-sync settings guaranteed that every confirmed commit was on `wait_count` replicas.
     pub lossless: bool,
+    /// Revision of the semi-sync membership that proved this, with `durability.mode: Auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// Whether the new primary becomes writable without semi-sync, which is enabled after the recovery.
+    #[serde(default)]
+    pub starts_alone: bool,
     /// Actions that the recovery executed on servers, oldest first. The length is bounded.
     pub steps: Vec<StepRecord>,
     /// Time at which the `MysqlFailover` record was first persisted, in Unix milliseconds; `None` before that.

@@ -11,7 +11,7 @@ use crate::{
         id::ServerAddr,
         membership::Membership,
         observation::{Channel, GtidMode, Observation, Receiver},
-        policy::{Mode, Policy},
+        policy::{Policy, ReadOnlyPrimary},
         snapshot::Snapshot,
         version::Flavor,
     },
@@ -26,7 +26,7 @@ const ATTEMPTS_MAX: usize = 3;
 /// Backoff after a failed attempt to make the primary writable, in milliseconds.
 const BACKOFF_MS: u64 = 30_000;
 
-/// Time for which a read-only instance waits for the other servers before it relies on its own volume, in milliseconds.
+/// Time for which a read-only primary waits for the other servers before it relies on its own volume, in milliseconds.
 const OWN_VOLUME_MS: u64 = 30_000;
 
 /// The decision about a read-only primary.
@@ -60,6 +60,9 @@ pub fn find(
     } else if policy.is_instance(primary) {
         // An instance is read-only after every start, so a repetition is not a sign of intent.
         forbidden_by_spec(primary, policy).or_else(|| backoff_reason(past))
+    } else if policy.failover.read_only == ReadOnlyPrimary::AfterRestart {
+        let deliberate = || may_be_deliberate(snapshot, primary, past);
+        forbidden_by_spec(primary, policy).or_else(deliberate).or_else(|| backoff_reason(past))
     } else {
         forbidden_by_spec(primary, policy).or_else(|| cooldown_reason(policy, past))
     };
@@ -82,6 +85,7 @@ pub fn find(
 pub fn objection(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr, asked: bool) -> Option<String> {
     let membership_uncertain = || {
         let persisted = snapshot.ledger.newest().is_some() && !snapshot.ledger.certain() && policy.semi_sync.is_some();
+        let persisted = persisted && !policy.may_run_alone();
         persisted.then(|| "the last update of the semi-sync replicas in status.semiSync is unconfirmed".to_owned())
     };
     let forbidden_by_spec = forbidden_by_spec(primary, policy).filter(|_| !asked);
@@ -91,7 +95,7 @@ pub fn objection(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr, ask
 /// Returns the setting in the spec that forbids making the primary writable automatically, if any.
 fn forbidden_by_spec(primary: &ServerAddr, policy: &Policy) -> Option<String> {
     match () {
-        () if policy.failover.read_only == Mode::DetectOnly => {
+        () if policy.failover.read_only == ReadOnlyPrimary::DetectOnly => {
             Some("failover.readOnlyPrimary is DetectOnly".to_owned())
         }
         () if policy.paused => Some("the cluster is paused (spec.paused)".to_owned()),
@@ -100,6 +104,20 @@ fn forbidden_by_spec(primary: &ServerAddr, policy: &Policy) -> Option<String> {
         }
         () => None,
     }
+}
+
+/// Returns why the primary may be read-only on purpose, unless Baton knew it as writable and it has restarted since.
+fn may_be_deliberate(snapshot: &Snapshot, primary: &ServerAddr, past: &[Past]) -> Option<String> {
+    let state = snapshot.servers.get(primary)?;
+    let was_writable = state.opened_with.is_some()
+        || snapshot.ledger.acks(primary).is_some()
+        || past.iter().any(|past| past.phase.promoted() && past.made.as_ref() == Some(primary));
+    let cause = match () {
+        () if state.closed_by_user => "it was made read-only while it ran",
+        () if !was_writable => "Baton has never seen it writable",
+        () => return None,
+    };
+    Some(format!("{cause}, and failover.readOnlyPrimary is AfterRestart"))
 }
 
 /// Returns why earlier attempts to make the primary writable forbid another one. If the primary is read-only again
@@ -148,11 +166,14 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
     if probe.began() < since {
         return Err("the primary has not been probed since it became read-only".to_owned());
     }
-    if let Some(channel) = probe.channels.iter().chain(probe.outside.active()).next() {
+    let self_reliant = has_its_commits(snapshot, policy, primary);
+    let feeds = probe.outside.active().filter(|_| !(self_reliant && policy.auto));
+    if let Some(channel) = probe.channels.iter().chain(feeds).next() {
         let source = channel.source.as_ref().map_or_else(|| "another server".to_owned(), ToString::to_string);
         return Err(format!("the primary replicates from {source}"));
     }
     match probe.identity.version.flavor {
+        Flavor::MariaDb if self_reliant => {}
         Flavor::MariaDb => {
             return Err("MariaDB GTID positions cannot prove that the primary has every transaction".to_owned());
         }
@@ -164,7 +185,6 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
         Flavor::MySql => {}
     }
     let (mut evidence, mut answering, mut silent) = (Vec::new(), BTreeMap::new(), Vec::new());
-    let self_reliant = has_its_commits(snapshot, policy, primary);
     evidence.extend(self_reliant.then(|| Evidence::new(primary, probe.at, "has its own commits on its own volume")));
     for (addr, other) in snapshot.servers.iter().filter(|(addr, _)| *addr != primary) {
         let counts = |other: &&Observation| other.began() >= since && !policy.rebuilding.contains(addr);
@@ -201,30 +221,48 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
             && !lacks_logs(other, probe)
             && !other.has_torn_relay_log()
     });
-    check_commits_can_complete(snapshot, policy, primary, &durability, &answering)?;
+    if !policy.may_run_alone() {
+        check_commits_can_complete(snapshot, policy, primary, &durability, &answering)?;
+    }
     Ok(evidence)
 }
 
-/// Checks whether a read-only instance has every commit that it confirmed, whatever the other servers have.
+/// Checks whether a read-only primary has every commit that it confirmed, whatever the other servers have. This applies to
+/// an instance, and with `Auto`.
 ///
-/// It flushed each commit before it sent it to a replica. The persisted semi-sync membership shows that it was the last
-/// primary, and that it has the same data directory. No server may have been seen with one of its transactions that it
-/// lacks, as after the restore of an older snapshot. The other servers first get time to respond and to show one.
+/// It flushed each commit before it sent it to a replica, and has the data directory with which it was the last primary.
+/// No server may have been seen with one of its transactions that it lacks, as after the restore of an older snapshot.
+/// The other servers first get time to respond and to show one, unless the primary was alone.
 pub(crate) fn has_its_commits(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> bool {
     let Some((state, probe)) = snapshot.servers.get(primary).and_then(|it| Some((it, it.answering()?))) else {
         return false;
     };
     let uuid = &probe.identity.uuid;
-    let known = persisted_membership(snapshot, policy, primary).is_some_and(|it| it.uuids.get(primary) == Some(uuid));
-    let waited = state.closed_since.is_some_and(|since| probe.at.since_ms(since) >= OWN_VOLUME_MS);
     let mut others = snapshot.servers.values().filter_map(|state| state.last.as_ref());
-    let whole = others.all(|other| probe.executed.contains(&other.total().of_source(uuid)));
-    policy.is_instance(primary)
-        && probe.settings.durable_commits
-        && probe.channels.is_empty()
-        && known
-        && waited
-        && whole
+    let waited = state.closed_since.is_some_and(|since| probe.at.since_ms(since) >= OWN_VOLUME_MS);
+    let is_whole = if policy.auto && snapshot.protection().is_some() {
+        let all_respond = snapshot.servers.values().all(|state| state.answering().is_some());
+        let is_unchanged = state.checkpoints.newest().is_none_or(|set| probe.executed.contains(set));
+        (waited || all_respond || snapshot.protects(primary).is_none())
+            && is_unchanged
+            && !probe.executed.is_empty()
+            && others.all(|other| has_only_own_extras(other, probe))
+    } else {
+        let known =
+            persisted_membership(snapshot, policy, primary).is_some_and(|it| it.uuids.get(primary) == Some(uuid));
+        let has_own = others.all(|other| probe.executed.contains(&other.total().of_source(uuid)));
+        policy.is_instance(primary) && known && waited && has_own
+    };
+    is_whole && probe.settings.durable_commits && probe.channels.is_empty()
+}
+
+/// Checks that the primary has all transactions of `other`, apart from errant ones that originate there.
+fn has_only_own_extras(other: &Observation, primary: &Observation) -> bool {
+    let extra = match primary.identity.version.flavor {
+        Flavor::MySql => other.total().subtract(&primary.executed),
+        Flavor::MariaDb => other.written.binlog_extra(&primary.written),
+    };
+    extra == extra.of_source(&other.identity.uuid)
 }
 
 fn check_other_server(
@@ -303,6 +341,7 @@ pub fn persisted_membership(snapshot: &Snapshot, policy: &Policy, primary: &Serv
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
     use crate::{
         diagnose::analysis::analyse,
@@ -325,7 +364,7 @@ mod tests {
         change: impl Fn(&mut Cluster, &mut Policy),
     ) -> Option<Reopening> {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(replicas), policy());
-        policy.failover.read_only = Mode::Automatic;
+        policy.failover.read_only = ReadOnlyPrimary::Automatic;
         cluster.semi_sync(acks);
         cluster.look();
         cluster.fail("p", FailureKind::Refused);
@@ -376,7 +415,7 @@ mod tests {
     #[test]
     fn explicit_request_overrides_the_spec_but_not_the_proof() {
         let (mut cluster, policy) = (Cluster::primary_and_replicas(2), policy());
-        assert_eq!(policy.failover.read_only, Mode::DetectOnly);
+        assert_eq!(policy.failover.read_only, ReadOnlyPrimary::DetectOnly);
         cluster.server("p").observation.settings.read_only = true;
         cluster.look();
         cluster.advance(100);
@@ -398,7 +437,8 @@ mod tests {
 
     #[test]
     fn spec_setting_that_keeps_the_primary_read_only_is_reported() {
-        let text = reason(decide_after_restart(&[], |_, policy| policy.failover.read_only = Mode::DetectOnly));
+        let text =
+            reason(decide_after_restart(&[], |_, policy| policy.failover.read_only = ReadOnlyPrimary::DetectOnly));
         assert_eq!(text, "primary stays read-only: failover.readOnlyPrimary is DetectOnly");
         let text = reason(decide_after_restart(&[], |_, policy| policy.paused = true));
         assert_eq!(text, "primary stays read-only: the cluster is paused (spec.paused)");
@@ -486,7 +526,7 @@ mod tests {
     #[test]
     fn briefly_read_only_primary_is_left_alone() {
         let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
-        policy.failover.read_only = Mode::Automatic;
+        policy.failover.read_only = ReadOnlyPrimary::Automatic;
         cluster.server("p").observation.settings.read_only = true;
         for _ in 0..3 {
             let snapshot = cluster.look();

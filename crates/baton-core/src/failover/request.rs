@@ -240,6 +240,7 @@ fn no_candidate(
         policy,
         semi_sync: durability.wait_count > 0,
         lossless: durability.lossless,
+        required_set: snapshot.required_set(old),
     });
     if let Some(wanted) = &request.candidate {
         let listed = decision.candidates.iter().find(|listed| listed.server == *wanted);

@@ -18,9 +18,10 @@ use crate::{
         action::Action,
         durability::Durability,
         id::ServerAddr,
-        observation::{Channel, Holder, Observation, Receiver},
-        policy::{Mode, Policy},
+        observation::{Administrators, Channel, Holder, Observation, Receiver},
+        policy::{DataLoss, Mode, Policy},
         snapshot::{Reach, ServerState, Snapshot},
+        version::Flavor,
     },
     report::readiness,
 };
@@ -121,7 +122,9 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
     };
     checks.push(result("PrimaryHealthy", healthy(snapshot, from)));
     if let Some(seen) = snapshot.servers.get(from).and_then(ServerState::answering) {
-        checks.push(result("WritesCanStop", writes_can_stop(from, seen.holders.as_ref()?)));
+        let holders = seen.holders.as_ref().filter(|_| !seen.setup.pending)?;
+        let stops = no_administrators(from, seen, policy).and_then(|()| writes_can_stop(from, holders));
+        checks.push(result("WritesCanStop", stops));
     }
     let chosen = choose(wanted, snapshot, policy, from);
     let to = chosen.as_ref().ok().cloned();
@@ -184,6 +187,28 @@ fn healthy(snapshot: &Snapshot, from: &ServerAddr) -> Result<String, String> {
         () if hangs => Err(format!("commits on the primary {from} are hanging")),
         () => Ok(format!("the primary {from} is writable")),
     }
+}
+
+/// Checks that no account could go on writing to the old primary. Only `super_read_only` stops administrators.
+fn no_administrators(from: &ServerAddr, seen: &Observation, policy: &Policy) -> Result<(), String> {
+    let (privilege, table) = match seen.identity.version.flavor {
+        Flavor::MariaDb => ("READ_ONLY ADMIN", "mysql.global_priv"),
+        Flavor::MySql => ("SUPER", "mysql.user"),
+    };
+    let problem = match &seen.setup.administrators {
+        _ if policy.failover.data_loss == Some(DataLoss::Accept) => return Ok(()),
+        Administrators::Listed(accounts) if accounts.is_empty() => return Ok(()),
+        Administrators::Listed(accounts) => format!(
+            "read_only would not stop these accounts from writing to {from} after the switchover; run REVOKE \
+             {privilege} ON *.* FROM {}",
+            accounts.join(", ")
+        ),
+        Administrators::Unreadable => format!(
+            "Baton cannot check which accounts could write to {from} after the switchover; grant its account SELECT ON \
+             {table}"
+        ),
+    };
+    Err(format!("{problem}, or set failover.dataLoss to Accept"))
 }
 
 /// Checks that no long-running statement or table lock would delay `read_only`, which would block all clients. An open
@@ -314,6 +339,9 @@ fn enough_semi_sync_replicas(
     from: &ServerAddr,
     (to, next): (&ServerAddr, &Observation),
 ) -> Result<String, String> {
+    if policy.may_run_alone() {
+        return Ok(format!("{to} becomes writable at once, and semi-sync is enabled when a replica can send ACKs"));
+    }
     let durability = Durability::found(snapshot, from);
     let can = |(addr, seen): &(&ServerAddr, &Observation)| {
         let follows = cannot_follow(seen, next, &next.total().union(&seen.total())).is_none();

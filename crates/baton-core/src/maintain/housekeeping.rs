@@ -48,21 +48,23 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
             .filter(|_| !excluded)
             .map(|last| repoint_to_read_only_primary(snapshot, policy, last, (primary_addr, primary)));
         let due = leftover.into_iter().chain(fences(snapshot, policy, last)).chain(repoints.into_iter().flatten());
-        return due.chain(of_instances).collect();
+        return due.chain(of_instances).chain(semi_sync::plan(snapshot, policy).duties).collect();
     }
     let promoted = last.filter(|record| record.phase.promoted() && record.new_primary.as_ref() == Some(primary_addr));
-    let others =
-        snapshot.servers.iter().filter(|(addr, _)| *addr != primary_addr && !policy.maintenance.contains(*addr));
+    let others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary_addr);
     let planned = |addr: &ServerAddr, seen: &Observation| {
         let of_record =
             promoted.and_then(|record| after_failover(snapshot, policy, record, (addr, seen), (primary_addr, primary)));
         let repoints = || reconnecting::due(snapshot, policy, last, (addr, seen), primary_addr);
         of_record.or_else(repoints).or_else(|| settings(snapshot, policy, addr, seen, primary_addr))
     };
-    // A server that is being rebuilt may still be fenced. It has nothing to lose, and it must not accept writes when it
-    // comes back.
-    let allowed =
-        |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none() || planned.action == Action::Fence;
+    // A former primary is fenced even under maintenance or during its rebuild, unless it has become a replica.
+    let allowed = |planned: &PlannedAction| {
+        let is_replica =
+            || snapshot.leads_to(&planned.server, primary_addr) && policy.maintenance.contains(&planned.server);
+        let fences = matches!(planned.action, Action::Fence | Action::GoOffline);
+        policy.exclusion_reason(&planned.server).is_none() || fences && !is_replica()
+    };
     let due = others.filter_map(|(addr, state)| planned(addr, state.answering()?)).filter(allowed);
     let mut due: Vec<_> = leftover.into_iter().chain(due).collect();
     let mut more = of_instances;
@@ -72,7 +74,9 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
         more.extend(unacknowledged::due(snapshot, policy, primary_addr, primary));
     }
     for planned in more {
-        if due.iter().all(|other| other.server != planned.server) {
+        // A change of the heartbeat that keeps failing must not keep a replica from sending ACKs.
+        let yields = |other: &PlannedAction| matches!(other.action, Action::EnforceReplicationSettings { .. });
+        if due.iter().all(|other| other.server != planned.server || yields(other)) {
             due.push(planned);
         }
     }
@@ -84,6 +88,8 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     moves.extend(due);
     // These come last and are not limited to one per server, because the engine drops those that have already run.
     moves.extend(adoptions(snapshot, policy, last));
+    moves.extend(semi_sync::disconnections(snapshot, policy));
+    moves.extend(semi_sync::restart::due(snapshot, policy));
     moves.extend(own_transactions::skips(snapshot, policy, last));
     moves
 }

@@ -12,6 +12,7 @@ use super::{
     gtid::GtidSet,
     id::{Epoch, ServerAddr},
     observation::{EventName, Events, Failure, FailureKind, Lock},
+    protection::SourceSettings,
 };
 
 /// One action on one server.
@@ -219,6 +220,25 @@ pub enum Action {
     /// Commits that wait for an ACK stay uncommitted.
     #[doc(hidden)]
     GoOffline,
+    /// Disable source-side semi-sync on a writable primary, which confirms the commits that wait (M2).
+    LowerSemiSync,
+    /// Give the source side of semi-sync these settings. Commits that wait are confirmed.
+    RestoreSemiSync {
+        /// The settings from before Baton's first change.
+        settings: SourceSettings,
+    },
+    /// Kill the binlog dump thread of a replica that does not respond.
+    DisconnectReplica {
+        /// The replica's `server_uuid`.
+        uuid: String,
+        /// The hosts from which the replica may have connected, for a primary that does not show UUIDs.
+        hosts: BTreeSet<String>,
+    },
+    /// Persist `super_read_only`, so that the server restarts read-only, or remove the persisted value.
+    PersistReadOnly {
+        /// Whether to persist it.
+        on: bool,
+    },
 }
 
 impl Action {
@@ -276,6 +296,10 @@ impl Action {
             Self::AdoptOwnTransactions { .. } => "AdoptOwnTransactions",
             Self::SkipOwnDuplicate { .. } => "SkipOwnDuplicate",
             Self::GoOffline => "GoOffline",
+            Self::LowerSemiSync => "LowerSemiSync",
+            Self::RestoreSemiSync { .. } => "RestoreSemiSync",
+            Self::DisconnectReplica { .. } => "DisconnectReplica",
+            Self::PersistReadOnly { .. } => "PersistReadOnly",
         }
     }
 }

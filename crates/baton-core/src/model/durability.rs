@@ -44,8 +44,28 @@ impl Durability {
     /// If the primary was never probed (it failed before the operator started) and any replica is a semi-sync replica,
     /// a commit is assumed to need one ACK. Fencing then requires stopping all semi-sync replicas. Every other server
     /// that was never probed counts as one of them.
+    ///
+    /// With `Auto`, the persisted protection decides instead whether commits needed an ACK.
     #[must_use]
     pub fn found(snapshot: &Snapshot, primary: &ServerAddr) -> Self {
+        let observed = Self::observed(snapshot, primary);
+        let Some(protection) = snapshot.protection() else { return observed };
+        let is_kept = protection.found.source.lossless_acks().is_some();
+        match (snapshot.protects(primary), snapshot.ledger.acks(primary)) {
+            (Some(_), Some(wait_count)) => {
+                let all: BTreeSet<_> = observed.ackers.into_iter().chain(snapshot.ledger.ackers()).collect();
+                let counts = |addr: &&ServerAddr| is_kept || !is_excused(snapshot, primary, addr, &all);
+                // Servers that were never probed send no ACKs, or they would be members.
+                let unknown_ackers = if snapshot.last(primary).is_some() { observed.unknown_ackers } else { 0 };
+                let ackers = all.iter().filter(|addr| *addr != primary).filter(counts).cloned().collect();
+                Self { ackers, unknown_ackers, wait_count, lossless: true, ..Self::default() }
+            }
+            _ if is_kept => Self { lossless: false, ..observed },
+            _ => Self::default(),
+        }
+    }
+
+    fn observed(snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let replicas = snapshot.replicas_of(primary);
         let known: Vec<_> = replicas
             .into_iter()
@@ -156,6 +176,18 @@ impl Durability {
     pub fn fenced_by<'a>(&self, stopped: impl Iterator<Item = &'a ServerAddr>) -> bool {
         count(stopped.filter(|addr| self.ackers.contains(*addr)).count()) >= self.fence_needs()
     }
+}
+
+/// Checks whether a semi-sync replica that does not respond is left out of N (design.md, "Auto", 5).
+///
+/// It must have disconnected, and another of the `ackers` must have its transactions. A member that is only silent could
+/// reconnect and send ACKs unseen, unless the primary has died.
+fn is_excused(snapshot: &Snapshot, primary: &ServerAddr, addr: &ServerAddr, ackers: &BTreeSet<ServerAddr>) -> bool {
+    let Some(state) = snapshot.servers.get(addr).filter(|state| state.failure.is_some()) else { return false };
+    let is_member = snapshot.ledger.newest().is_some_and(|known| known.ackers.contains(addr));
+    let has_died = snapshot.servers.get(primary).is_some_and(ServerState::died_after_last_probe);
+    let sends_no_acks = !is_member || state.refuses_connections() || has_died || !holds(Rule::SilentCounts);
+    sends_no_acks && snapshot.is_relieved(addr, ackers)
 }
 
 /// Returns the servers that lost data after sending ACKs, unless the `known` semi-sync replicas have everything that

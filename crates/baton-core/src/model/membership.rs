@@ -3,11 +3,18 @@
 //! A replica is added before it may send ACKs, and is removed only after it certainly sends none (design.md,
 //! "Semi-sync"). A new leader can therefore count these replicas before it has probed any of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use serde::{Deserialize, Serialize};
 
-use super::{id::ServerAddr, time::Mono};
+use super::{
+    id::ServerAddr,
+    protection::{Progress, Protection},
+    time::Mono,
+};
 
 /// The semi-sync membership as persisted in the cluster's `status.semiSync`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +29,12 @@ pub struct Membership {
     /// another address.
     #[serde(default)]
     pub uuids: BTreeMap<ServerAddr, String>,
+    /// The state of `durability.mode: Auto`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protection: Option<Protection>,
+    /// UUIDs of the servers on which Baton may have persisted `super_read_only`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub persisted_read_only: BTreeSet<String>,
 }
 
 impl Membership {
@@ -44,9 +57,9 @@ impl Membership {
         let ackers = || self.ackers.iter().filter(|addr| identity(addr) != identity(&self.source));
         let here = Self {
             source: to(&self.source).unwrap_or(&self.source).clone(),
-            acks: self.acks,
             ackers: ackers().map(now).collect(),
             uuids: self.uuids.iter().map(|(addr, uuid)| (now(addr), uuid.clone())).collect(),
+            ..self.clone()
         };
         let servers: BTreeSet<_> = ackers().map(identity).collect();
         let all = here.ackers.len() == servers.len() && !here.ackers.contains(&here.source);
@@ -68,6 +81,12 @@ pub struct MembershipState {
     /// Current addresses of pods that are persisted under other addresses, by UUID.
     #[serde(default)]
     pub moved: BTreeMap<String, ServerAddr>,
+    /// Whether a write of the membership is in flight.
+    #[serde(default)]
+    pub writing: bool,
+    /// The progress of `durability.mode: Auto`.
+    #[serde(default)]
+    pub progress: Progress,
 }
 
 impl MembershipState {
@@ -95,7 +114,9 @@ impl MembershipState {
     /// process's own write, any different value must be newer. Another writer has then changed the membership, and it
     /// is no longer known for certain.
     pub fn renew(&mut self, read: Option<Membership>) {
-        if self.read == self.written && read != self.written {
+        let revision = |known: &Option<Membership>| Some(known.as_ref()?.protection.as_ref()?.revision);
+        let is_newer = revision(&self.written).is_some() && revision(&read) >= revision(&self.written);
+        if (self.read == self.written || is_newer) && read != self.written {
             self.written = None;
         }
         self.read = read;
@@ -105,6 +126,13 @@ impl MembershipState {
     #[must_use]
     pub fn newest(&self) -> Option<&Membership> {
         self.written.as_ref().or(self.read.as_ref())
+    }
+
+    /// Returns the newest known semi-sync membership, with the current address of each server.
+    #[must_use]
+    pub fn current(&self) -> Option<Cow<'_, Membership>> {
+        let newest = self.newest()?;
+        Some(if self.moved.is_empty() { Cow::Borrowed(newest) } else { Cow::Owned(newest.readdressed(&self.moved)) })
     }
 
     /// Returns the semi-sync membership to persist because pods have changed their addresses, or `None` if no update is
@@ -119,7 +147,7 @@ impl MembershipState {
     /// written a newer one.
     #[must_use]
     pub fn certain(&self) -> bool {
-        self.written.is_some()
+        self.written.is_some() && !self.writing
     }
 
     /// Returns the current addresses of all replicas in the semi-sync membership, as last read or as written by this
@@ -153,7 +181,14 @@ mod tests {
 
     fn membership(ackers: &[&str]) -> Option<Membership> {
         let ackers = ackers.iter().map(|acker| acker.parse().unwrap()).collect();
-        Some(Membership { source: "p:3306".parse().unwrap(), acks: 1, ackers, uuids: BTreeMap::new() })
+        Some(Membership {
+            source: "p:3306".parse().unwrap(),
+            acks: 1,
+            ackers,
+            uuids: BTreeMap::new(),
+            persisted_read_only: Default::default(),
+            protection: None,
+        })
     }
 
     #[test]

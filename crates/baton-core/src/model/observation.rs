@@ -23,7 +23,7 @@ pub use self::{
     failure::{Failure, FailureKind},
     filters::{FilterKind, Filters},
     holder::{Holder, HolderKind},
-    setup::{BinlogSync, ChannelSetup, EventName, Events, Lock, Login, Setup},
+    setup::{Administrators, BinlogSync, ChannelSetup, EventName, Events, Lock, Login, Setup},
     source_test::SourceTest,
 };
 

@@ -259,7 +259,14 @@ mod tests {
     fn pod_is_identified_only_by_a_unique_uuid() {
         let mut cluster = Cluster::primary_and_replicas(1);
         let (ackers, uuids) = ([addr("r1")].into(), [(addr("r1"), uuid(2))].into());
-        let written = Membership { source: addr("p"), acks: 1, ackers, uuids };
+        let written = Membership {
+            source: addr("p"),
+            acks: 1,
+            ackers,
+            uuids,
+            persisted_read_only: Default::default(),
+            protection: None,
+        };
         let known = |cluster: &mut Cluster| {
             super::uuid(&addr("r1"), true, Some(&written), &cluster.look(), &of(&["r1"])).map(|(_, uuid)| uuid)
         };

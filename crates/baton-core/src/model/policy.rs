@@ -15,8 +15,11 @@ pub use self::{
     discovery::{DiscoverFrom, Discovery},
     reading::Reading,
 };
-use super::{id::ServerAddr, observation::Identity, version::Version};
-use crate::failover::hook::spec::HookSpec;
+use super::{id::ServerAddr, observation::Identity, snapshot::Snapshot, version::Version};
+use crate::{
+    failover::hook::spec::HookSpec,
+    rules::{Rule, holds},
+};
 
 /// The validated configuration of one cluster.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -39,6 +42,10 @@ pub struct Policy {
     /// The lossless semi-sync configuration that Baton manages. If `None`, Baton uses the servers' settings as it finds
     /// them.
     pub semi_sync: Option<SemiSync>,
+    /// Whether `durability.mode` is `Auto`. An automatic failover then needs proof that it loses nothing, and
+    /// `semi_sync` depends on the servers (see [`Self::adapt_to`]).
+    #[serde(default)]
+    pub auto: bool,
     /// Whether to repair replicas that are stopped, follow the wrong source or are writable.
     pub repair_replicas: bool,
     /// Whether all automatic actions are paused.
@@ -110,6 +117,26 @@ pub enum Verification {
 }
 
 impl Policy {
+    /// Derives the semi-sync settings of `Auto` from the servers. Lossless settings of the user stay as strict as they
+    /// are, and a version without lossless semi-sync is left as it is.
+    pub fn adapt_to(&mut self, snapshot: &Snapshot) {
+        if !self.auto {
+            return;
+        }
+        let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.last(addr));
+        self.semi_sync = match snapshot.found().source.lossless_acks().filter(|_| holds(Rule::KeepsLossless)) {
+            _ if primary.is_some_and(|seen| !seen.identity.version.has_semi_sync_wait_point()) => None,
+            Some(acks) => Some(SemiSync { acks, zones: 1, lowers: false }),
+            None => Some(SemiSync::AUTO),
+        };
+    }
+
+    /// Returns whether the primary may confirm commits without ACKs while no replica can send any.
+    #[must_use]
+    pub fn may_run_alone(&self) -> bool {
+        self.semi_sync.is_some_and(|spec| spec.lowers)
+    }
+
     /// Returns the reason why a server is excluded from automatic actions: it is under maintenance or being rebuilt.
     /// Returns `None` otherwise.
     #[must_use]
@@ -349,15 +376,21 @@ pub struct SemiSync {
     pub acks: u32,
     /// Number of zones that must have the commit, including the primary's. 1 means no zone requirement.
     pub zones: u32,
+    /// Whether Baton turns semi-sync off while no replica can send ACKs.
+    #[serde(default)]
+    pub lowers: bool,
 }
 
 impl SemiSync {
+    /// The settings of `Auto`, unless the user has set up lossless semi-sync.
+    pub const AUTO: Self = Self { acks: 1, zones: 1, lowers: true };
+
     /// Limits the required numbers of ACKs and zones to what a server version supports. MySQL before 5.7.3 and MariaDB
     /// wait for only one ACK.
     #[must_use]
     pub fn on(self, server: Version) -> Self {
         let acks = if server.has_semi_sync_count() { self.acks } else { 1 };
-        Self { acks, zones: self.zones.min(acks.saturating_add(1)) }
+        Self { acks, zones: self.zones.min(acks.saturating_add(1)), ..self }
     }
 }
 
@@ -367,6 +400,17 @@ pub enum Mode {
     /// Baton acts automatically.
     Automatic,
     /// Baton only reports what it would do.
+    DetectOnly,
+}
+
+/// The cases in which Baton makes a read-only primary writable again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReadOnlyPrimary {
+    /// Whatever has made it read-only.
+    Automatic,
+    /// Only if it has been read-only since it started.
+    AfterRestart,
+    /// Never.
     DetectOnly,
 }
 
@@ -401,11 +445,11 @@ pub struct Failover {
     pub stalled: Mode,
     /// Whether a Kubernetes Job executes the failover instead of the operator.
     pub by_job: bool,
-    /// The policy for a failover that may lose confirmed commits. `None` means refuse with semi-sync and accept without
-    /// it.
+    /// The policy for a failover that may lose confirmed commits. `None` means refuse with semi-sync, and without it
+    /// accept a known loss of the last ten seconds.
     pub data_loss: Option<DataLoss>,
     /// Whether to make a read-only primary writable again or only report it.
-    pub read_only: Mode,
+    pub read_only: ReadOnlyPrimary,
     /// Cooldown after a failover, during which another automatic failover is blocked, in milliseconds.
     pub block_ms: u64,
     /// Recovery priority. Clusters with a higher value are recovered first.

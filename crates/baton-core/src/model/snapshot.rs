@@ -15,6 +15,7 @@ mod source_test;
 mod stall;
 #[cfg(test)]
 mod tests;
+pub mod watermark;
 pub mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +23,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use self::{
-    awaited::Awaited, contact::SourceContact, lost_transactions::LostTransactions, scope::Scope, workload::Workload,
+    awaited::Awaited,
+    contact::SourceContact,
+    lost_transactions::{LostTransactions, Outage},
+    scope::Scope,
+    watermark::{Checkpoints, Watermark},
+    workload::Workload,
 };
 pub use self::{source_test::TestStart, stall::Stall};
 use super::{
@@ -36,6 +42,10 @@ use super::{
 
 /// Minimum number of consecutive probes without a sign of life before a response counts as a return from an outage.
 const OUTAGE_PROBES: u32 = 2;
+/// Largest number of connections that a process can close or leave unanswered while it ends and starts again.
+const TIMEOUTS_OF_A_CRASH: u32 = 3;
+/// Longest time between two probes of a primary that responds, in milliseconds.
+const PROBE_GAP_MS: u64 = 1500;
 
 /// The known state of one server.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -98,6 +108,19 @@ pub struct ServerState {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub skipped: GtidSet,
+    /// Set while the primary does not list this semi-sync replica as connected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlisted: Option<Watermark>,
+    /// The recent GTID sets of a writable server.
+    #[serde(default)]
+    pub checkpoints: Checkpoints,
+    /// Whether something other than a restart may have made the server read-only.
+    #[serde(default)]
+    pub closed_by_user: bool,
+    /// Number of probes in the current outage that got no response, not even a refused connection. The first of them
+    /// may be the connection that a dying process closed.
+    #[serde(default)]
+    pub timeouts: u32,
 }
 
 /// The reachability of a server according to its latest probe.
@@ -159,10 +182,14 @@ impl ServerState {
                 let closed = !observation.settings.writable();
                 self.closed_since = closed.then(|| self.closed_since(&observation));
                 self.opened_with = self.opened_with(closed, returned);
+                self.closed_by_user = closed && self.is_closed_by_user(&observation, returned);
+                self.checkpoints.fold(&observation);
                 self.awaited.fold(self.last.as_ref(), &observation, returned);
                 self.stuck_since = self.stuck_with(&observation);
                 self.stall = Stall::fold(self.stall, self.last.as_ref(), &observation);
-                self.forgot = LostTransactions::fold(self.forgot.take(), self.last.as_ref(), &observation, returned);
+                let outage = self.outage();
+                self.forgot = LostTransactions::fold(self.forgot.take(), self.last.as_ref(), &observation, outage);
+                self.timeouts = 0;
                 self.proved_alive(observation.at);
                 self.last = Some(*observation);
                 self.failure = None;
@@ -173,6 +200,8 @@ impl ServerState {
                 self.closed_since = None;
                 self.failing_since.get_or_insert(failure.at);
                 self.failures = self.failures.saturating_add(1);
+                let is_silent = !failure.kind.alive() && failure.kind != FailureKind::Refused;
+                self.timeouts = self.timeouts.saturating_add(u32::from(is_silent));
                 if failure.kind.alive() {
                     self.proved_alive(failure.at);
                 } else {
@@ -189,6 +218,36 @@ impl ServerState {
     pub fn made_primary(&mut self) {
         self.last.iter_mut().for_each(|seen| seen.channels.clear());
         self.closed_since = None;
+    }
+
+    /// Returns what the failed probes since the last successful one have shown.
+    fn outage(&self) -> Outage {
+        match (self.mute_looks, self.timeouts) {
+            (0, _) => Outage::None,
+            (_, ..=TIMEOUTS_OF_A_CRASH) => Outage::Process,
+            _ => Outage::Host,
+        }
+    }
+
+    /// Checks whether the server's process is gone: its host refuses connections.
+    #[must_use]
+    pub fn refuses_connections(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::Refused)
+    }
+
+    /// Checks whether the server's process ended right after its last successful probe, so that this probe shows its
+    /// last state.
+    pub(crate) fn died_after_last_probe(&self) -> bool {
+        let gap_ms = self.failing_since.zip(self.last.as_ref()).map(|(since, last)| since.since_ms(last.at));
+        self.refuses_connections() && self.outage() == Outage::Process && gap_ms.is_some_and(|ms| ms <= PROBE_GAP_MS)
+    }
+
+    fn is_closed_by_user(&self, now: &Observation, returned: bool) -> bool {
+        match &self.last {
+            None => now.channels.is_empty() && !now.setup.is_unwritten,
+            Some(last) if last.settings.writable() => !returned || lost_transactions::is_same_process(last, now),
+            Some(_) => self.closed_by_user,
+        }
     }
 
     fn proved_alive(&mut self, at: Mono) {
@@ -312,7 +371,9 @@ impl Snapshot {
         if let Some(server) = self.servers.get_mut(addr) {
             server.apply(probe);
         }
-        self.workload.unreachable |= !responded && self.primary.as_ref() == Some(addr);
+        let primary_failed = !responded && self.primary.as_ref() == Some(addr);
+        self.workload.unreachable |= primary_failed;
+        self.ledger.progress.raised.take_if(|_| primary_failed);
         if responded && first {
             self.check_replaced_pod(addr);
         }
@@ -331,6 +392,7 @@ impl Snapshot {
     pub fn follow(&mut self, primary: Option<ServerAddr>) {
         let changed = primary != self.primary;
         self.primary = primary;
+        self.ledger.progress.raised.take_if(|_| changed);
         if let Some(addr) = self.primary.clone().filter(|addr| changed && self.last(addr).is_some()) {
             self.compare_with_primary(&addr);
         }
@@ -356,6 +418,7 @@ impl Snapshot {
         let Some(own) = self.servers.remove(addr) else { return };
         if let Some(primary) = &own.last {
             self.workload.observe(primary);
+            self.advance_watermarks(primary);
         }
         let empty = |state: &ServerState| state.last.as_ref().is_none_or(|seen| seen.executed.is_empty());
         let all_empty = empty(&own) && self.servers.values().all(empty);
@@ -374,7 +437,14 @@ impl Snapshot {
                 None => state.errant = GtidSet::default(),
             }
         }
-        let own = ServerState { errant: GtidSet::default(), errant_since: None, loose: false, forgot: None, ..own };
+        let own = ServerState {
+            errant: GtidSet::default(),
+            errant_since: None,
+            loose: false,
+            forgot: None,
+            unlisted: None,
+            ..own
+        };
         self.servers.insert(addr.clone(), own);
     }
 

@@ -20,7 +20,7 @@ use crate::{
         hook::{Event, HookSpec},
         recovery::{CandidateRecord, Loss, Verdict},
     },
-    maintain::semi_sync::selection,
+    maintain::semi_sync::{self, selection},
     model::{
         durability::{Durability, trusted_replicas},
         gtid::GtidSet,
@@ -29,6 +29,7 @@ use crate::{
         policy::{DataLoss, Mode, Policy},
         snapshot::{ServerState, Snapshot},
     },
+    wording::counted,
 };
 
 /// Lag from which a replica counts as having a backlog, not just transactions in transit, in seconds.
@@ -163,6 +164,7 @@ fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, 
         old_uuid: old.map(|seen| seen.identity.uuid.as_str()),
         old,
         old_set: old.map(|seen| &seen.executed),
+        required_set: snapshot.required_set(primary),
         replicas: &replicas,
         absent: &snapshot.absent_replicas_of(primary),
         rejected: &BTreeMap::new(),
@@ -196,18 +198,20 @@ fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, 
             Assessment::no(Reason::OtherOwner, candidate::other_owner(server, connection), candidates)
         }
         _ if let Some(message) = blocked => Assessment::no(Reason::Blocked, message.to_owned(), candidates),
+        Ok(_) | Err(NoCandidate::KnownLoss(_) | NoCandidate::MayLose)
+            if let Some(message) = semi_sync::unproven(snapshot, policy, primary) =>
+        {
+            Assessment::no(Reason::MayLose, message + &missing(snapshot, primary, &candidates), candidates)
+        }
         Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
             Assessment::no(Reason::CannotFence, cannot_fence_message(&durability, &trusted, &lost), candidates)
         }
         // The primary is failing right now, so probes from before the failure are not conclusive. The recovery will
         // determine the loss.
         Err(NoCandidate::KnownLoss(_)) if !responds => with_choice(None, None, ready(&durability, None, candidates)),
-        Err(NoCandidate::KnownLoss(_)) => {
-            let message = "a failover would be refused, because no eligible replica has received all of the primary's \
-                 transactions";
-            let purged = old.is_some_and(|old| replicas.values().all(|seen| candidate::lacks_logs(seen, old)));
-            let cause = "; some are not in its binary logs (gtid_purged), so the replicas must be cloned again";
-            Assessment::no(Reason::NoCandidate, [message, if purged { cause } else { "" }].concat(), candidates)
+        Err(NoCandidate::KnownLoss(_) | NoCandidate::OldLoss(_)) => {
+            let message = incomplete_message(old, &replicas) + &missing(snapshot, primary, &candidates);
+            Assessment::no(Reason::NoCandidate, message, candidates)
         }
         Err(reason @ NoCandidate::MayLose) => Assessment::no(Reason::MayLose, reason.to_string(), candidates),
         Err(reason) => Assessment::no(Reason::NoCandidate, reason.to_string(), candidates),
@@ -216,6 +220,37 @@ fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, 
             with_choice(plan(&chosen).as_ref(), shortage, ready(&durability, Some(chosen), candidates))
         }
     }
+}
+
+/// Formats the message for a failover that is refused because every eligible replica lacks transactions.
+fn incomplete_message(old: Option<&Observation>, replicas: &BTreeMap<ServerAddr, Observation>) -> String {
+    let message =
+        "a failover would be refused, because no eligible replica has received all of the primary's transactions";
+    let purged = old.is_some_and(|old| replicas.values().all(|seen| candidate::lacks_logs(seen, old)));
+    let cause = "; some are not in its binary logs (gtid_purged), so the replicas must be cloned again";
+    [message, if purged { cause } else { "" }].concat()
+}
+
+/// Returns a message suffix with the number of transactions that every eligible replica lacks, and the servers that have
+/// them. It is empty while the primary responds, because the number then changes with every commit.
+fn missing(snapshot: &Snapshot, primary: &ServerAddr, candidates: &[CandidateRecord]) -> String {
+    let totals = |servers: &mut dyn Iterator<Item = &ServerAddr>| {
+        servers.filter_map(|addr| snapshot.last(addr)).fold(GtidSet::default(), |all, seen| all.union(&seen.total()))
+    };
+    let eligible = candidates.iter().filter(|it| it.verdict != Verdict::Excluded).map(|it| &it.server);
+    let all = totals(&mut candidates.iter().map(|it| &it.server).chain([primary]));
+    let missing = all.subtract(&totals(&mut eligible.into_iter()));
+    if missing.is_empty() || snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some()) {
+        return String::new();
+    }
+    let has_them =
+        |addr: &&ServerAddr| snapshot.last(addr).is_some_and(|seen| seen.total().subtract(&missing) != seen.total());
+    let holders: Vec<_> = snapshot.servers.keys().filter(has_them).map(ToString::to_string).collect();
+    format!(
+        "; every eligible replica lacks {}, found on {}",
+        counted(missing.count(), "transaction"),
+        holders.join(", ")
+    )
 }
 
 /// Returns the reason and the message if the user has disabled automatic failover.
@@ -280,7 +315,7 @@ fn too_few(
     durability: &Durability,
     policy: &Policy,
 ) -> Option<String> {
-    if durability.wait_count == 0 || policy.failover.data_loss == Some(DataLoss::Accept) {
+    if durability.wait_count == 0 || policy.may_run_alone() || policy.failover.data_loss == Some(DataLoss::Accept) {
         return None;
     }
     let seen = replicas.get(&chosen.server)?;

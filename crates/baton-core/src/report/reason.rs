@@ -118,7 +118,7 @@ reasons! {
     HookRefuses: Blocks,
     /// Baton cannot verify that a replica could log in to the new primary.
     LoginUnverified: Warns,
-    /// A failover could lose confirmed writes, and `failover.dataLoss` is `Refuse`.
+    /// A failover could lose confirmed writes, and the spec does not accept that.
     MayLose: Blocks,
     /// No replica can be promoted.
     NoCandidate: Blocks,

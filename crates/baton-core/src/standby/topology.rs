@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn promotion_waits_for_a_copy_of_the_last_transactions_and_for_a_server_that_is_ahead() {
         let (mut cluster, mut policy) = (fenced(), policy_in(Mode::Standby(Some("p".to_owned()))));
-        policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+        policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false });
         let mut check = |last| require_in_line(&cluster.look(), &policy, &transactions(1, last));
         assert_eq!(check(100), Ok(()));
         assert!(check(101).unwrap_err().contains("r1:3306 or r2:3306"));

@@ -4,6 +4,7 @@
 //! The clock advances only through this builder, and nothing is random.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+use crate::model::policy::ReadOnlyPrimary;
 use std::collections::BTreeMap;
 
 use crate::model::{
@@ -58,7 +59,7 @@ pub fn policy() -> Policy {
             mode: Mode::Automatic,
             intermediate: Mode::Automatic,
             stalled: Mode::Automatic,
-            read_only: Mode::DetectOnly,
+            read_only: ReadOnlyPrimary::DetectOnly,
             by_job: false,
             data_loss: None,
             block_ms: 3_600_000,
@@ -78,6 +79,7 @@ pub fn policy() -> Policy {
         rebuilding: std::collections::BTreeSet::new(),
         hooks: Vec::new(),
         reading: Reading::default(),
+        auto: Default::default(),
     }
 }
 

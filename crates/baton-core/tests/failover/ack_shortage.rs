@@ -11,7 +11,7 @@ use baton_core::{
     model::{
         action::Action,
         id::Epoch,
-        policy::{DataLoss, Mode},
+        policy::{DataLoss, ReadOnlyPrimary},
         time::Mono,
     },
 };
@@ -26,7 +26,7 @@ const REASON: &str = "blocked: too few semi-sync replicas remain for a new prima
 
 /// Starts a failover that blocks because its only candidate is the only semi-sync replica. That replica is stopped, and
 /// gets neither a promotion lock nor an epoch row.
-fn waiting(read_only: Mode) -> (World, Machine) {
+fn waiting(read_only: ReadOnlyPrimary) -> (World, Machine) {
     let mut other = Server::replica(2, 5, 5);
     other.acker = false;
     let mut world = World::new(vec![Server::replica(1, 10, 10), other], 1, 10);
@@ -49,7 +49,7 @@ fn back(world: &mut World, executed: u64) {
 
 #[test]
 fn old_primary_that_returns_with_all_transactions_stays_the_primary() {
-    let (mut world, mut machine) = waiting(Mode::Automatic);
+    let (mut world, mut machine) = waiting(ReadOnlyPrimary::Automatic);
     back(&mut world, 11);
     assert!(world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
     assert_eq!((machine.record().phase, &machine.record().new_primary), (Phase::Failed, &None));
@@ -60,11 +60,11 @@ fn old_primary_that_returns_with_all_transactions_stays_the_primary() {
 /// The old primary's pod was recreated.
 #[test]
 fn an_old_primary_that_is_back_at_another_address_stays_the_primary_too() {
-    let (mut world, mut machine) = waiting(Mode::Automatic);
+    let (mut world, mut machine) = waiting(ReadOnlyPrimary::Automatic);
     back(&mut world, 11);
     world.recreate(0, 8);
     let mut policy = without(0);
-    policy.failover.read_only = Mode::Automatic;
+    policy.failover.read_only = ReadOnlyPrimary::Automatic;
     machine.readdress(&world.snapshot(), &policy);
     assert!(world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
     assert_eq!((machine.record().phase, &machine.record().old_primary), (Phase::Failed, &addr(8)));
@@ -108,7 +108,7 @@ fn command_that_gives_up_on_replicas_is_named_only_after_30_seconds() {
 /// return before a user acts.
 #[test]
 fn old_primary_that_needs_manual_action_is_named_in_the_message() {
-    let (mut world, mut machine) = waiting(Mode::DetectOnly);
+    let (mut world, mut machine) = waiting(ReadOnlyPrimary::DetectOnly);
     back(&mut world, 11);
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
     let message = &machine.record().message;
@@ -121,7 +121,7 @@ fn old_primary_that_needs_manual_action_is_named_in_the_message() {
 
 #[test]
 fn old_primary_that_lost_transactions_does_not_stay_the_primary() {
-    let (mut world, mut machine) = waiting(Mode::Automatic);
+    let (mut world, mut machine) = waiting(ReadOnlyPrimary::Automatic);
     back(&mut world, 9);
     assert!(!world.run(&mut machine, 500, |_| 0), "{:?}", machine.record());
     assert!(!world.servers[&addr(1)].receiver, "the old primary lacks confirmed writes");

@@ -1,5 +1,6 @@
 //! Failovers of servers that run as pods. A recreated pod has a new address, and another pod may get its old one.
 
+use baton_core::model::policy::ReadOnlyPrimary;
 use std::collections::VecDeque;
 
 use baton_core::{
@@ -7,7 +8,7 @@ use baton_core::{
         Cause, FORCED, Phase,
         machine::{Effect, Event, Gate, Machine},
     },
-    model::{action::Action, id::Epoch, policy::Mode, time::Mono},
+    model::{action::Action, id::Epoch, time::Mono},
 };
 
 use super::{
@@ -165,7 +166,7 @@ fn replicas_are_repointed_to_the_new_address_of_a_read_only_primary() {
         let old = world.servers.get_mut(&addr(8)).unwrap();
         (old.read_only, old.restarted) = (true, true);
         let mut policy = policy(9);
-        policy.failover.read_only = Mode::Automatic;
+        policy.failover.read_only = ReadOnlyPrimary::Automatic;
         policy.servers.values_mut().for_each(|facts| facts.pod = true);
         let mut snapshot = world.snapshot();
         snapshot.servers.remove(&addr(0));

@@ -10,7 +10,7 @@ use baton_core::{
     model::{
         id::Epoch,
         membership::Membership,
-        policy::{Mode, Policy, PromotionRule, SemiSync},
+        policy::{Policy, PromotionRule, ReadOnlyPrimary, SemiSync},
         snapshot::Snapshot,
         time::Mono,
     },
@@ -24,7 +24,7 @@ use super::{
 
 fn policy(servers: usize) -> Policy {
     let mut policy = fleet::policy(servers);
-    policy.failover.read_only = Mode::Automatic;
+    policy.failover.read_only = ReadOnlyPrimary::Automatic;
     policy
 }
 
@@ -119,9 +119,16 @@ fn primary_stays_read_only_if_a_precondition_no_longer_holds() {
 fn primary_is_not_made_writable_without_its_managed_semi_sync() {
     for source in [0, 5] {
         let mut world = read_only_world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], 0);
-        let policy = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy(3) };
+        let policy = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1, lowers: false }), ..policy(3) };
         let (mut snapshot, ackers) = (world.snapshot(), [addr(1), addr(2)].into());
-        snapshot.ledger.written = Some(Membership { source: addr(source), acks: 1, ackers, uuids: [].into() });
+        snapshot.ledger.written = Some(Membership {
+            source: addr(source),
+            acks: 1,
+            ackers,
+            uuids: [].into(),
+            persisted_read_only: Default::default(),
+            protection: None,
+        });
         let mut machine = begin_with(&snapshot, &policy);
         assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
         let primary = &world.servers[&addr(0)];
@@ -137,9 +144,16 @@ fn stopped_replica_of_another_source_stays_stopped_and_does_not_count() {
         (replicas[1].source, replicas[1].receiver) = (Some(3), false);
         (replicas[2].source, replicas[2].receiver) = (None, false);
         let mut world = read_only_world(replicas.into(), 1);
-        let policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1 }), ..policy(4) };
+        let policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1, lowers: false }), ..policy(4) };
         let (mut snapshot, ackers) = (world.snapshot(), [addr(1), addr(2)].into());
-        snapshot.ledger.written = Some(Membership { source: addr(0), acks, ackers, uuids: [].into() });
+        snapshot.ledger.written = Some(Membership {
+            source: addr(0),
+            acks,
+            ackers,
+            uuids: [].into(),
+            persisted_read_only: Default::default(),
+            protection: None,
+        });
         let mut machine = begin_with(&snapshot, &policy);
         assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
         assert!(!world.servers[&addr(2)].receiver, "{}", world.log.join("\n"));

@@ -79,6 +79,9 @@ impl<W: ClusterPorts> Cluster<W> {
             self.history.last.as_ref().filter(|last| Some(last.epoch) > epoch && !self.recovery.is_running());
         self.adopt_promoted(promoted.and_then(|last| last.new_primary.clone()));
         self.remember_lost(&lost);
+        if epoch.is_none() {
+            self.remember_replaced();
+        }
     }
 
     /// Notes that another process's recovery has ended. A server that was read-only during it may be writable now,

@@ -18,7 +18,7 @@ use baton_core::{
 };
 
 /// Timeout of one housekeeping action, in milliseconds.
-const ACTION_TIMEOUT_MS: u64 = 3000;
+pub(super) const ACTION_TIMEOUT_MS: u64 = 3000;
 /// Backoff for a server after a housekeeping action failed on it, in milliseconds.
 const ACTION_RETRY_MS: u64 = 2000;
 /// Minimum time between two receiver restarts on one server, in milliseconds.
@@ -39,8 +39,8 @@ const SEMI_SYNC_MS: u64 = 1000;
 /// Backoff after reconnecting a replica, in milliseconds. Only some of its probes read the full state, so the change
 /// may not show immediately.
 const RECONNECT_MS: u64 = 1500;
-/// Backoff after the semi-sync plugins failed to load, in milliseconds.
-const LOAD_RETRY_MS: u64 = 60_000;
+/// Time before an action is repeated that probably lacks a privilege, or whose effect shows late, in milliseconds.
+const SLOW_REPEAT_MS: u64 = 30_000;
 /// Time that rejected receivers get to connect before `max_connections` is raised again, in milliseconds.
 const CONNECTIONS_MS: u64 = 5000;
 /// Time that waiting client commits get to receive their semi-sync ACK after Baton's empty commit, in milliseconds.
@@ -48,6 +48,8 @@ const COMMIT_MS: u64 = 2000;
 /// Backoff for moving scheduled events and feeds (replication channels from outside the cluster), in milliseconds. The
 /// status of events is read only every few seconds.
 const WORKLOAD_MS: u64 = 5000;
+/// Backoff after a failed attempt to turn semi-sync off, in milliseconds.
+const LOWER_RETRY_MS: u64 = 200;
 /// Maximum total by which this process raises `max_connections` on one primary.
 const CONNECTIONS_ADDED_MAX: u32 = 60;
 
@@ -56,6 +58,8 @@ const CONNECTIONS_ADDED_MAX: u32 = 60;
 pub(super) struct Actions {
     /// Number of running actions.
     pub(super) running: usize,
+    /// The action that runs on each server.
+    in_flight: BTreeMap<ServerAddr, Action>,
     /// Time until which a server gets no further action, because one is running or its backoff has not ended.
     busy: BTreeMap<ServerAddr, Mono>,
     /// Earliest time at which an action may be repeated, by server and action name. Other actions are not delayed.
@@ -85,11 +89,10 @@ pub(super) struct Backoff {
 impl Backoff {
     fn after(action: &Action) -> Self {
         let (done_ms, failed_ms) = match action {
-            // The new settings appear only in the next probe that reads the full state.
-            Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, ACTION_RETRY_MS),
             Action::Acknowledge { .. } => (RECONNECT_MS, ACTION_RETRY_MS),
             Action::LosslessSemiSync { .. } => (SEMI_SYNC_MS, ACTION_RETRY_MS),
-            Action::LoadSemiSync => (SEMI_SYNC_MS, LOAD_RETRY_MS),
+            Action::LoadSemiSync | Action::RestoreSemiSync { .. } | Action::SemiSyncReplica { .. } => (SEMI_SYNC_MS, 0),
+            Action::PersistReadOnly { .. } | Action::DisconnectReplica { .. } => (0, 0),
             Action::AllowConnections { .. } => (CONNECTIONS_MS, ACTION_RETRY_MS),
             Action::EmptyCommit => (COMMIT_MS, ACTION_RETRY_MS),
             // If a test cannot start, the restart of the receiver takes its place.
@@ -105,8 +108,18 @@ impl Backoff {
         };
         let repeat_ms = match action {
             Action::RestartReceiver => (RESTART_MS, 0),
+            // The new settings appear only in the next probe that reads the full state.
+            Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, SETTINGS_MS),
+            Action::LoadSemiSync => (0, SLOW_REPEAT_MS),
+            Action::PersistReadOnly { on: true } => (SLOW_REPEAT_MS, SLOW_REPEAT_MS),
+            Action::DisconnectReplica { .. } => (SETTINGS_MS, SLOW_REPEAT_MS),
+            Action::PersistReadOnly { .. } | Action::RestoreSemiSync { .. } | Action::SemiSyncReplica { .. } => {
+                (0, ACTION_RETRY_MS)
+            }
+            Action::LowerSemiSync => (0, LOWER_RETRY_MS),
+            Action::Fence => (0, ACTION_RETRY_MS),
             Action::BlockWrites => (0, BLOCK_RETRY_MS),
-            Action::GoOffline => (OFFLINE_MS, 0),
+            Action::GoOffline => (OFFLINE_MS, ACTION_RETRY_MS),
             Action::StartSourceTest { .. } => (SOURCE_TEST_MS, SOURCE_TEST_MS),
             Action::AdoptOwnTransactions { .. } => (0, ACTION_RETRY_MS),
             Action::StartFeed { .. } | Action::ReleaseFeed { .. } => (0, WORKLOAD_MS),
@@ -123,14 +136,26 @@ fn reconnects(action: &Action) -> bool {
     matches!(action, Action::Acknowledge { .. } | Action::EnforceReplicationSettings { .. })
 }
 
+/// Checks whether an action keeps a former primary from confirming commits, or releases those of the primary. The backoff
+/// after another action does not delay it.
+pub(super) fn is_urgent(action: &Action) -> bool {
+    matches!(action, Action::Fence | Action::GoOffline | Action::LowerSemiSync)
+}
+
+/// Checks whether an action can make a primary confirm commits without ACKs.
+fn lowers(action: &Action) -> bool {
+    matches!(action, Action::LowerSemiSync | Action::RestoreSemiSync { .. })
+}
+
 pub(super) fn moves_workload(action: &Action) -> bool {
     use Action::{DisableEvents, ReleaseFeed, RestoreEvents, StartFeed};
     matches!(action, StartFeed { .. } | ReleaseFeed { .. } | RestoreEvents { .. } | DisableEvents { .. })
 }
 
-/// Checks whether an action makes a replica send semi-sync ACKs.
+/// Checks whether an action makes a replica send semi-sync ACKs, or interrupts them for a moment.
 fn acknowledges(action: &Action) -> bool {
     matches!(action, Action::Acknowledge { on: true } | Action::Repoint { semi_sync: Some(true), .. })
+        || matches!(action, Action::EnforceReplicationSettings { .. })
 }
 
 impl<W: ClusterPorts> Cluster<W> {
@@ -141,6 +166,9 @@ impl<W: ClusterPorts> Cluster<W> {
             let backs_off = self.actions.backoff.contains_key(&(planned.server.clone(), planned.action.name()));
             let waits = backs_off || reconnects(&planned.action) && self.actions.reconnecting.is_some();
             let waits = waits || !self.actions.own_checks.allows(now, &planned.server, &planned.action);
+            if is_urgent(&planned.action) && !waits && !self.actions.in_flight.contains_key(&planned.server) {
+                self.actions.busy.remove(&planned.server);
+            }
             if self.is_free(&planned.server, now) && !waits && self.reserve_connections(&planned) {
                 self.start_action(now, until, planned);
             }
@@ -196,6 +224,10 @@ impl<W: ClusterPorts> Cluster<W> {
         if acknowledges(&action) {
             self.snapshot.ledger.begins(&server);
         }
+        if lowers(&action) {
+            self.snapshot.ledger.progress.may_lower_until(now.plus_ms(ACTION_TIMEOUT_MS));
+        }
+        self.actions.in_flight.insert(server.clone(), action.clone());
         self.actions.own_checks.started(now, &server, &action);
         let backoff = Backoff::after(&action);
         self.actions.busy.insert(server.clone(), now.plus_ms(ACTION_TIMEOUT_MS.saturating_add(ACTION_RETRY_MS)));
@@ -230,6 +262,9 @@ impl<W: ClusterPorts> Cluster<W> {
         self.actions.joining.remove(addr);
         self.actions.own_checks.finished(now, addr, result.is_ok());
         self.snapshot.ledger.has_begun(addr, now);
+        if let Some((action, seen)) = self.actions.in_flight.remove(addr).zip(result.as_ref().ok()) {
+            self.note_semi_sync_change(now, &action, seen);
+        }
         if let Some(runner) = self.recovery.runner_mut() {
             runner.block_delegation(self.actions.running > 0);
         }

@@ -68,6 +68,18 @@ impl<W: ClusterPorts> Cluster<W> {
             self.snapshot.servers.entry(addr).or_default();
         }
         self.remember_lost(&[]);
+        self.remember_replaced();
+    }
+
+    /// Adds the former primaries that an earlier leader was still watching.
+    pub(super) fn remember_replaced(&mut self) {
+        let is_watched =
+            |addr: &&ServerAddr| decide::is_watched(&self.snapshot, &self.desired.policy, &self.history, addr);
+        let watched: Vec<_> = self.desired.known.iter().filter(is_watched).cloned().collect();
+        for addr in watched {
+            // Like a server that has left the spec, it is removed as soon as it is no longer watched.
+            self.snapshot.servers.entry(addr).or_insert_with(|| ServerState { named: true, ..ServerState::default() });
+        }
     }
 
     /// Adds the servers that the last failover left behind, because no other server reports them any more. These are
@@ -116,7 +128,10 @@ impl<W: ClusterPorts> Cluster<W> {
         self.snapshot.adopt(self.desired.policy.servers.keys());
         self.rescope();
         self.snapshot.ledger.moved = pods::whereabouts(&self.snapshot, &self.desired.policy);
-        let (found, gone) = decide::membership(&self.snapshot, &self.desired.policy);
+        let (found, mut gone) = decide::membership(&self.snapshot, &self.desired.policy);
+        let (snapshot, policy) = (&self.snapshot, &self.desired.policy);
+        let is_duplicate = |addr: &ServerAddr| discovery::same_server(snapshot, policy, addr).is_some();
+        gone.retain(|addr| is_duplicate(addr) || !decide::is_watched(snapshot, policy, &self.history, addr));
         for addr in found {
             let listed = discovery::only_listed(&self.snapshot, &self.desired.policy, &addr);
             self.snapshot.servers.entry(addr).or_insert_with(|| ServerState { listed, ..ServerState::default() });

@@ -124,7 +124,7 @@ impl Journal for Leader {
         Ok(checked)
     }
 
-    async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, _: Option<&Membership>, _: Option<&Membership>) -> Result<(), JournalError> {
         Ok(())
     }
 

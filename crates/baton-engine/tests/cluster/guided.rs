@@ -172,7 +172,7 @@ impl Journal for World {
         (state.request, state.refusal) = (None, Some(reason.to_owned()));
         Ok(())
     }
-    async fn members(&self, _: Option<&Membership>, _: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, _: Option<&Membership>, _: Option<&Membership>) -> Result<(), JournalError> {
         Ok(())
     }
     async fn route(&self, primary: Option<&ServerAddr>) -> Result<(), JournalError> {

@@ -10,7 +10,7 @@ use baton_core::{
         id::ServerAddr,
         membership::Membership,
         observation::FailureKind,
-        policy::{Mode, SemiSync, ServerFacts},
+        policy::{Mode, ReadOnlyPrimary, SemiSync, ServerFacts},
     },
     testing::{
         record::recovery,
@@ -42,7 +42,14 @@ fn recreate(task: &mut Task, was: &str, now: &str) {
 fn membership(source: &str, ackers: &[&str]) -> Membership {
     let all = [source].into_iter().chain(ackers.iter().copied());
     let uuids = all.zip(1..).map(|(name, number)| (addr(name), uuid(number))).collect();
-    Membership { source: addr(source), acks: 1, ackers: ackers.iter().map(|name| addr(name)).collect(), uuids }
+    Membership {
+        source: addr(source),
+        acks: 1,
+        ackers: ackers.iter().map(|name| addr(name)).collect(),
+        uuids,
+        persisted_read_only: Default::default(),
+        protection: None,
+    }
 }
 
 /// The failover is blocked, because none of the replicas' receivers can be stopped.
@@ -70,7 +77,14 @@ async fn deleted_semi_sync_pod_is_probed_until_the_primary_responds() {
     let gone = addr("10.0.0.9");
     let mut task = Task::start_with(snapshot::Cluster::primary_and_replicas(2), "p", History::default(), |desired| {
         let ackers = [addr("r1"), gone.clone()].into();
-        desired.semi_sync = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+        desired.semi_sync = Some(Membership {
+            source: addr("p"),
+            acks: 1,
+            ackers,
+            uuids: [].into(),
+            persisted_read_only: Default::default(),
+            protection: None,
+        });
     });
     task.servers.add("10.0.0.9");
     task.servers.fail("10.0.0.9", FailureKind::Silent);
@@ -123,8 +137,8 @@ async fn recreated_semi_sync_replica_is_counted_once() {
 async fn recreated_primary_is_made_writable_after_its_new_address_is_persisted() {
     let configure = |desired: &mut Desired| {
         desired.policy.servers = ["p", "r1", "r2"].map(pod).into();
-        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
-        desired.policy.failover.read_only = Mode::Automatic;
+        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false });
+        desired.policy.failover.read_only = ReadOnlyPrimary::Automatic;
         desired.semi_sync = Some(membership("old-p", &["old-r1", "old-r2"]));
     };
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
@@ -204,7 +218,8 @@ async fn semi_sync_replica_stays_persisted_when_another_takes_its_address() {
         servers.semi_sync(1);
         servers.server("p").observation.executed = transactions(1, 101);
         servers.server("r1").looked_at = seen;
-        let mut task = start(servers, |desired| desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 }));
+        let mut task =
+            start(servers, |desired| desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false }));
         task.look(3).await;
         ["r1", "r2"].into_iter().for_each(|name| task.servers.fail(name, FailureKind::Refused));
         task.look(3).await;
@@ -223,8 +238,8 @@ async fn primary_is_made_writable_at_its_new_address_when_a_replica_took_the_old
     // The primary takes longer to start than the replicas.
     servers.fail("p", FailureKind::Silent);
     let mut task = start(servers, |desired| {
-        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
-        desired.policy.failover.read_only = Mode::Automatic;
+        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false });
+        desired.policy.failover.read_only = ReadOnlyPrimary::Automatic;
         desired.primary = Some(addr("r1"));
         desired.semi_sync = Some(membership("r1", &["old-r1", "r2"]));
     });
@@ -245,7 +260,7 @@ async fn a_primary_that_was_replaced_is_not_followed_to_its_new_address() {
     let history = History { last: Some(last), ..History::default() };
     let mut task = Task::start_with(servers, "r1", history, |desired| {
         desired.policy.servers = ["p", "r1"].map(pod).into();
-        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+        desired.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false });
         desired.semi_sync = Some(membership("r1", &["old-r1"]));
     });
     task.look(5).await;

@@ -2,6 +2,7 @@
 //! dead. Baton must restart them if a recovery whose record was deleted stopped them. It must leave them stopped if a
 //! user or another tool did.
 
+use baton_core::model::policy::ReadOnlyPrimary;
 use std::sync::atomic::Ordering;
 
 use baton_core::{
@@ -10,7 +11,6 @@ use baton_core::{
         action::Action,
         id::ServerAddr,
         observation::{FailureKind, Receiver},
-        policy::Mode,
     },
     testing::{
         record::recovery,
@@ -148,7 +148,7 @@ async fn read_only_new_primary_gets_its_replicas_and_is_then_made_writable() {
         (last.server_uuids, last.pending_replicas) = ([(addr("p"), uuid(number))].into(), vec![addr("a1")]);
         let history = History { last: Some(last), ..History::default() };
         let mut task = Task::start_with(servers, "p", history, |desired| {
-            desired.policy.failover.read_only = Mode::Automatic;
+            desired.policy.failover.read_only = ReadOnlyPrimary::Automatic;
         });
         task.world.saves.store(true, Ordering::Relaxed);
         task.look(10).await;

@@ -126,11 +126,11 @@ impl Journal for World {
     async fn refuse(&self, _: &str, _: &str) -> Result<(), JournalError> {
         Ok(())
     }
-    async fn members(&self, _: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, _: Option<&Membership>, to: Option<&Membership>) -> Result<(), JournalError> {
         if !self.keeps.load(Ordering::Relaxed) {
             return Err(JournalError::Unavailable("not here".to_owned()));
         }
-        *self.members.lock().unwrap() = Some(to.clone());
+        *self.members.lock().unwrap() = Some(to.unwrap().clone());
         Ok(())
     }
     async fn route(&self, _: Option<&ServerAddr>) -> Result<(), JournalError> {

@@ -249,6 +249,8 @@ impl RunningAction<'_> {
                 let replica = Statement::SemiSyncReplica(*on);
                 self.all([replica, Statement::StopReceiver, Statement::StartReceiver]).await?;
             }
+            Action::LowerSemiSync => self.execute(Statement::SemiSyncSource(false, 0)).await?,
+            Action::DisconnectReplica { uuid, .. } => self.execute(Statement::KillDumpThread(uuid.clone())).await?,
             Action::EmptyCommit => self.empty_commit().await?,
             Action::AdoptOwnTransactions { from, set } => self.adopt(from, set).await?,
             Action::AllowConnections { .. } => self.execute(Statement::AllowConnections).await?,
@@ -278,6 +280,8 @@ impl RunningAction<'_> {
             Action::StopReplication => self.stop_replication().await?,
             Action::DiscardRelayLog => self.execute(Statement::ForgetSource).await?,
             Action::SkipTransaction
+            | Action::RestoreSemiSync { .. }
+            | Action::PersistReadOnly { .. }
             | Action::RestoreEvents { .. }
             | Action::DisableEvents { .. }
             | Action::InjectEmpty { .. }

@@ -132,13 +132,16 @@ impl Api {
     }
 
     /// Updates the persisted set of semi-sync replicas from `from` to `to` by compare-and-swap. Idempotent.
-    pub fn write_members(&mut self, from: Option<&Membership>, to: Membership) -> Result<(), JournalError> {
-        if self.members.as_ref() != Some(&to) {
+    pub fn write_members(&mut self, from: Option<&Membership>, to: Option<Membership>) -> Result<(), JournalError> {
+        if self.members != to {
             if self.members.as_ref() != from {
-                return Err(JournalError::Lost("other ackers are written down".to_owned()));
+                return Err(JournalError::Lost("status.semiSync has changed".to_owned()));
+            }
+            if to.as_ref().is_some_and(|to| !to.may_be_stored_in(self.epoch)) {
+                return Err(JournalError::Lost(format!("epoch {} has begun", self.epoch)));
             }
             self.writes += 1;
-            self.members = Some(to);
+            self.members = to;
         }
         Ok(())
     }
@@ -212,8 +215,11 @@ impl Api {
         (self.epoch == epoch).then_some(()).ok_or_else(lost)
     }
 
-    pub fn win(&mut self, name: &str, epoch: Epoch) -> Result<(), JournalError> {
+    pub fn win(&mut self, recovery: &Recovery) -> Result<(), JournalError> {
+        let (name, epoch) = (&recovery.record, recovery.epoch);
         if self.may_win(name, epoch)? {
+            let carried = recovery.carry_protection(self.members.as_mut(), self.epoch);
+            carried.map_err(|error| JournalError::Lost(error.to_string()))?;
             self.writes += 1;
             (self.epoch, self.holder) = (epoch, Some(name.to_owned()));
             self.won.push(epoch);

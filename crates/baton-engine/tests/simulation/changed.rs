@@ -9,7 +9,7 @@ use baton_core::{
     failover::recovery::Recovery,
     model::{
         id::{Epoch, ServerAddr},
-        policy::{Mode, Policy, ServerFacts},
+        policy::{Policy, ReadOnlyPrimary, ServerFacts},
     },
 };
 
@@ -131,7 +131,7 @@ pub fn remove_other_faults(fleet: &mut Fleet, policy: &mut Policy, plan: &mut Ve
     fleet.servers.iter_mut().for_each(|server| server.hidden = false);
     plan.retain(|fault| matches!(fault.kind, Kind::SwitchOver(_)));
     policy.promotion.registered.clear();
-    (policy.failover.block_ms, policy.failover.read_only) = (0, Mode::Automatic);
+    (policy.failover.block_ms, policy.failover.read_only) = (0, ReadOnlyPrimary::Automatic);
     if let Some(semi_sync) = &mut policy.semi_sync {
         semi_sync.zones = 1;
     }

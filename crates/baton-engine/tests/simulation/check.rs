@@ -23,6 +23,7 @@ pub fn always(state: &mut State) {
         check_single_confirmer(state);
         routed_has_everything(state);
     }
+    state.check_protection();
     epochs_grow(state);
     routed_was_opened(state);
     state.check_readiness_claim();
@@ -63,7 +64,9 @@ fn waits(state: &State) -> bool {
     };
     let mut records = state.api.records.values().filter_map(|stored| stored.status.as_ref());
     let hidden = state.fleet.servers.iter().any(|server| server.hidden);
-    state.fleet.semi_sync && !(hidden && records.any(forced_without_proof))
+    // A user who forces the failover of a primary that is alone accepts a loss too.
+    let forced_alone = |record: &Recovery| state.is_auto() && record.cause.is_forced() && !record.lossless;
+    state.fleet.semi_sync && !records.any(|record| hidden && forced_without_proof(record) || forced_alone(record))
 }
 
 /// Checks that no two servers can confirm commits at the same time (I3). This requires semi-sync, because nothing else

@@ -119,9 +119,9 @@ impl Ports {
         if recovery.part == FailedRole::IntermediatePrimary {
             return self.call("the epoch", move |api, _| api.still(epoch)).await?;
         }
-        let read = name.clone();
-        let win = move |api: &mut Api, _| api.win(&name, epoch);
-        self.swap("the epoch", win, move |api| api.may_win(&read, epoch) == Ok(false)).await
+        let recovery = recovery.clone();
+        let win = move |api: &mut Api, _| api.win(&recovery);
+        self.swap("the epoch", win, move |api| api.may_win(&name, epoch) == Ok(false)).await
     }
 
     /// Writes the primary, the discovered servers and the primary's workload to the status.
@@ -322,11 +322,11 @@ impl Journal for Ports {
         Ok(checked)
     }
 
-    async fn members(&self, from: Option<&Membership>, to: &Membership) -> Result<(), JournalError> {
+    async fn members(&self, from: Option<&Membership>, to: Option<&Membership>) -> Result<(), JournalError> {
         self.sim.with(|state| state.log_event(|| format!("{} persists {to:?}", self.process.identity)));
-        let (from, to, read) = (from.cloned(), to.clone(), to.clone());
+        let (from, to, read) = (from.cloned(), to.cloned(), to.cloned());
         let write = move |api: &mut Api, _| api.write_members(from.as_ref(), to);
-        self.swap("the ackers", write, move |api| api.members.as_ref() == Some(&read)).await
+        self.swap("the ackers", write, move |api| api.members == read).await
     }
 
     async fn route(&self, primary: Option<&ServerAddr>) -> Result<(), JournalError> {

@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
-use baton_core::model::policy::{Detection, Failover, Mode, Policy, PromotionRule, SemiSync, Tier};
+use baton_core::model::policy::{Detection, Failover, Policy, PromotionRule, ReadOnlyPrimary, SemiSync, Tier};
 
 use super::{
     api::Api,
+    auto,
     changed::Changes,
     faults::{Direction, Fault, Faults, Kind, Target, When},
     fleet::{Event, Fleet},
@@ -42,6 +43,8 @@ pub const SWITCHED_FROM: u64 = 60_000_000;
 pub const WAITING: Range<u64> = 70_000_000..80_000_000;
 /// Seeds in which the last write of a switchover is stored but not answered, and the Lease lapses for a moment.
 pub const LAPSED: Range<u64> = 80_000_000..90_000_000;
+/// Seeds with `durability.mode: Auto`, and with failures of the last semi-sync replica.
+pub const AUTO: Range<u64> = 90_000_000..100_000_000;
 /// First seed in which servers are in zones, and semi-sync ACKs must come from a zone other than the primary's.
 pub const ZONED_FROM: u64 = 100_000_000;
 /// First seed in which promotion rules prefer or exclude servers, and a replica may lag when the primary fails.
@@ -93,6 +96,11 @@ impl Scenario {
         let wait_count = if class >= UNTUNED_FROM && !seed.is_multiple_of(3) { 0 } else { wait_count };
         let wait_count = aim.as_ref().map_or(wait_count, |aim| aim.wait_count);
         let (servers, wait_count) = if seed >= PAIRS_FROM { (2, 1) } else { (servers, wait_count) };
+        let is_kept = AUTO.contains(&seed) && seed.is_multiple_of(8) && wait_count > 0;
+        let (servers, wait_count) = match AUTO.contains(&seed) && !is_kept {
+            true => (if seed.is_multiple_of(3) { 2 } else { servers }, 0),
+            false => (servers, wait_count),
+        };
         let tier = random.pick(&[Tier::Fast, Tier::Fast, Tier::Standard]);
         let detection = Detection::of(tier, None, false);
         let mut fleet = fleet(&mut random, servers, wait_count, detection.heartbeat_ms);
@@ -105,6 +113,9 @@ impl Scenario {
             add_more_faults(&mut Random::new(!seed), &mut fleet, &mut policy, &mut plan);
         }
         add_features(class, wait_count, &mut fleet, &mut policy, &mut plan);
+        if AUTO.contains(&seed) {
+            auto::draw(&mut Random::new(seed.rotate_left(12)), is_kept, &mut fleet, &mut policy, &mut plan);
+        }
         let changes = changes(seed, &mut fleet, &mut policy, &mut plan);
         let long_outage = (INSTALLATIONS_FROM..REBUILDS_FROM).contains(&seed)
             && installation::draw(&mut Random::new(seed.rotate_left(2)), &mut fleet, &mut policy, &mut plan);
@@ -298,8 +309,9 @@ fn add_more_faults(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, 
 
 /// Lets Baton manage semi-sync and usually also read-only primaries. Some runs also restart all servers at once.
 fn manage_semi_sync(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Vec<Fault>) {
-    policy.semi_sync = (wait_count > 0).then_some(SemiSync { acks: wait_count, zones: 1 });
-    policy.failover.read_only = if random.chance(80) { Mode::Automatic } else { Mode::DetectOnly };
+    policy.semi_sync = (wait_count > 0).then_some(SemiSync { acks: wait_count, zones: 1, lowers: false });
+    policy.failover.read_only =
+        if random.chance(80) { ReadOnlyPrimary::Automatic } else { ReadOnlyPrimary::DetectOnly };
     if random.chance(40) {
         let when = WARM_MS + random.below(FAULTY_MS);
         let replicas = (0..5).map(Target::Replica);

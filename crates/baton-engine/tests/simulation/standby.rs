@@ -53,8 +53,8 @@ pub fn run(seed: u64, log: bool) -> Outcome {
     for (addr, facts) in &mut policy.servers {
         (facts.pod_name, facts.instance) = (Some(index_of(addr).to_string()), Some(InstanceRole::Member));
     }
-    policy.semi_sync = state.fleet.semi_sync.then_some(SemiSync { acks: 1, zones: 1 });
-    policy.failover.read_only = policy::Mode::Automatic;
+    policy.semi_sync = state.fleet.semi_sync.then_some(SemiSync { acks: 1, zones: 1, lowers: false });
+    policy.failover.read_only = policy::ReadOnlyPrimary::Automatic;
     use_recommended_config(&mut state.fleet);
     for server in &mut state.fleet.servers {
         (server.read_only, server.super_read_only, server.executed) = (true, true, standby.source());

@@ -53,6 +53,8 @@ pub enum Statement {
     /// Removes the timeout of semi-sync, and enables its source side with this number of ACKs.
     LosslessSemiSync(u32),
     SemiSyncReplica(bool),
+    /// Kills the binlog dump thread of the replica with this UUID.
+    KillDumpThread(String),
     NewestEpoch,
     /// Kills the other sessions that carry an epoch, unless one of them has a higher epoch.
     EndClaims(Epoch),
@@ -135,6 +137,7 @@ impl Fleet {
             }
             Statement::ForgetSource | Statement::ChangeSource(..) => self.change_source(index, statement),
             Statement::WriteEpoch(epoch) => self.write_epoch(index, *epoch, since > 0),
+            Statement::KillDumpThread(replica) => self.done(|fleet| fleet.kill_dump_thread(index, replica)),
             Statement::EmptyCommit => self.empty_commit(index, session),
             Statement::InjectEmpty(set) => self.inject_empty(index, set),
             Statement::AllowConnections => self.done(|fleet| fleet.servers[index].full = false),

@@ -65,7 +65,8 @@ pub struct StepFault {
 pub fn draw(random: &mut Random, wait_count: u32, policy: &mut Policy, plan: &mut Vec<Fault>) {
     policy.failover.block_ms = 0;
     let pair = policy.servers.len() == 2;
-    policy.semi_sync = (pair || wait_count > 0 && random.chance(50)).then_some(SemiSync { acks: wait_count, zones: 1 });
+    policy.semi_sync =
+        (pair || wait_count > 0 && random.chance(50)).then_some(SemiSync { acks: wait_count, zones: 1, lowers: false });
     let kind = match random.below(5) {
         0 | 1 if !pair => Kind::Kill(Target::Primary),
         2 if !pair => Kind::Freeze(Target::Primary),

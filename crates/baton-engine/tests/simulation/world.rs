@@ -3,6 +3,7 @@
 pub mod action_checks;
 pub mod actions;
 pub mod api;
+pub mod auto;
 pub mod changed;
 pub mod check;
 pub mod cloning;

@@ -16,7 +16,7 @@ pub enum Part {
     Executed,
     /// Names and values of the semi-sync system variables.
     SemiSyncVariables,
-    /// Names and values of the status variables for semi-sync, heartbeats, uptime and connections.
+    /// Names and values of the status variables for semi-sync, heartbeats, uptime, connections and binary log writes.
     Status,
     /// One row per channel with the number of heartbeats received.
     Heartbeats,
@@ -205,7 +205,7 @@ fn status(version: Version) -> String {
         "SHOW GLOBAL STATUS WHERE Variable_name IN ({heartbeats}'Rpl_semi_sync_source_status', \
          'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_replica_status', \
          'Rpl_semi_sync_master_status', 'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
-         'Rpl_semi_sync_slave_status', 'Uptime', 'Threads_connected')"
+         'Rpl_semi_sync_slave_status', 'Uptime', 'Threads_connected', 'Binlog_cache_use', 'Binlog_stmt_cache_use')"
     )
 }
 

@@ -25,6 +25,17 @@ pub fn read_only(version: Version) -> String {
     format!("SET GLOBAL {name} = ON")
 }
 
+/// Makes the server restart read-only. It needs `PERSIST_RO_VARIABLES_ADMIN`.
+pub(crate) const PERSIST_READ_ONLY: &str = "SET PERSIST_ONLY super_read_only = ON";
+/// The same for a read-only server, without that privilege. A server that has just become writable stays so.
+pub(crate) const PERSIST_CURRENT_READ_ONLY: &str = "SET PERSIST super_read_only = @@global.read_only";
+/// Lets the option file decide again whether the server restarts read-only.
+pub(crate) const UNPERSIST_READ_ONLY: &str = "RESET PERSIST IF EXISTS super_read_only";
+
+/// Lists the prepared transactions without a session, for an account that may not run `XA RECOVER`.
+pub(crate) const DETACHED_XA: &str =
+    "SELECT trx_id FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = 0 AND trx_rows_modified > 0";
+
 /// Like [`read_only`], but lets no write in between. `super_read_only` takes the global read lock twice,
 /// and administrators can commit in the gap, unless the session already holds that lock. The server completes the batch even
 /// if the caller's deadline has passed.

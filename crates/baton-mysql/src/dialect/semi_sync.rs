@@ -1,7 +1,10 @@
 //! Statements that configure semi-sync, for both the source/replica and the master/slave plugins.
 
 use super::{SemiSyncNaming, quote, switch};
-use baton_core::model::version::{Flavor, Version};
+use baton_core::model::{
+    protection::SourceSettings,
+    version::{Flavor, Version},
+};
 
 /// Largest semi-sync timeout that the servers accept, in milliseconds. It is effectively infinite.
 const TIMEOUT_MS: u64 = u64::MAX;
@@ -34,15 +37,40 @@ pub fn lossless(naming: SemiSyncNaming) -> [String; 2] {
     [format!("SET GLOBAL {name}_wait_point = 'AFTER_SYNC'"), format!("SET GLOBAL {name}_timeout = {TIMEOUT_MS}")]
 }
 
-/// Builds the statement that makes commits wait for ACKs even when too few replicas are connected. It can reactivate
+/// Builds the statement that decides whether commits wait for ACKs even when too few replicas are connected. It can reactivate
 /// semi-sync on a source that had fallen back to asynchronous replication.
 #[must_use]
-pub fn wait_without_replicas(naming: SemiSyncNaming) -> String {
+pub fn wait_without_replicas(naming: SemiSyncNaming, on: bool) -> String {
     let name = match naming {
         SemiSyncNaming::SourceReplica => "rpl_semi_sync_source_wait_no_replica",
         SemiSyncNaming::MasterSlave => "rpl_semi_sync_master_wait_no_slave",
     };
-    format!("SET GLOBAL {name} = ON")
+    format!("SET GLOBAL {name} = {}", switch(on))
+}
+
+/// Builds the statements that give the source side these settings. Disabling it comes first, because a commit that
+/// already waits keeps its timeout.
+pub(crate) fn restore(naming: SemiSyncNaming, settings: SourceSettings) -> Vec<String> {
+    let name = naming.source();
+    let point = if settings.after_sync { "AFTER_SYNC" } else { "AFTER_COMMIT" };
+    vec![
+        format!("SET GLOBAL {name}_enabled = OFF"),
+        format!("SET GLOBAL {name}_timeout = {}", settings.timeout_ms),
+        format!("SET GLOBAL {name}_wait_point = '{point}'"),
+        format!("SET GLOBAL {name}_{} = {}", naming.wait_count(), settings.wait_count),
+        wait_without_replicas(naming, settings.wait_no_replica),
+        format!("SET GLOBAL {name}_enabled = {}", switch(settings.enabled)),
+    ]
+}
+
+/// Builds the query for the IDs of the binlog dump threads that serve the replica with this `server_uuid`.
+pub(crate) fn dump_threads(uuid: &str) -> String {
+    format!(
+        "SELECT PROCESSLIST_ID AS id FROM performance_schema.threads \
+         JOIN performance_schema.user_variables_by_thread USING (THREAD_ID) \
+         WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%' AND VARIABLE_NAME = 'slave_uuid' AND VARIABLE_VALUE = {}",
+        quote(uuid)
+    )
 }
 
 /// Returns a harmless statement that is written to the binary log, and so makes replicas send an ACK. It does not block

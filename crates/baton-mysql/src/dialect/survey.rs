@@ -57,6 +57,26 @@ pub(crate) fn replication_accounts(version: Version) -> Option<&'static str> {
     }
 }
 
+/// Selects the accounts and roles that `read_only` does not stop. It omits Baton's user, locked accounts, and the local
+/// accounts that an installation creates. `None` if the version has `super_read_only`.
+pub(crate) fn administrators(version: Version) -> Option<String> {
+    let accounts = match version.flavor {
+        _ if version.has_super_read_only() => return None,
+        Flavor::MySql => "mysql.user WHERE Super_priv = 'Y'",
+        // The bits of `access` are `READ_ONLY ADMIN`, and `SUPER`, which implies it if it was granted before 10.11.
+        Flavor::MariaDb => {
+            "mysql.global_priv WHERE CAST(JSON_VALUE(Priv, '$.access') AS UNSIGNED) \
+             & IF(JSON_VALUE(Priv, '$.version_id') >= 101100, 8589934592, 8589967360) \
+             AND JSON_CONTAINS(Priv, 'true', '$.account_locked') IS NOT TRUE"
+        }
+    };
+    Some(format!(
+        "SELECT CONCAT(QUOTE(User), IF(Host = '', '', CONCAT('@', QUOTE(Host)))) AS account FROM {accounts} \
+         AND User <> SUBSTRING_INDEX(CURRENT_USER(), '@', 1) AND NOT (User IN ('root', 'mysql', 'debian-sys-maint') \
+         AND Host IN ('localhost', '127.0.0.1', '::1', LOWER(@@hostname))) ORDER BY 1 LIMIT 10"
+    ))
+}
+
 /// Shows `binlog-do-db` and `binlog-ignore-db`. It waits while a commit writes the binary log.
 pub(crate) fn binlog_filters(version: Version) -> &'static str {
     if version.has_binary_log_words() { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }

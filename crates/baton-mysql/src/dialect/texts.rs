@@ -97,7 +97,7 @@ fn promotion(version: Version) -> Vec<(&'static str, String)> {
         ("semi-sync source off", semi_sync::source(naming, false, None).join("; ")),
         ("semi-sync replica on", semi_sync::replica(naming, true)),
         ("semi-sync that lasts", semi_sync::lossless(naming).join("; ")),
-        ("semi-sync without replicas", semi_sync::wait_without_replicas(naming)),
+        ("semi-sync without replicas", semi_sync::wait_without_replicas(naming, true)),
         ("semi-sync plugins", [semi_sync::load_source(naming), semi_sync::load_replica(naming)].join("; ")),
         ("offline", promotion::offline(version, true).unwrap_or_else(|| "-".to_owned())),
         ("read only", promotion::read_only(version)),

@@ -117,6 +117,10 @@ impl ActionContext<'_> {
             Action::LosslessSemiSync { acks, on } => self.lossless_semi_sync(*acks, *on).await?,
             Action::Acknowledge { on } => self.apply_semi_sync_replica(*on).await?,
             Action::LoadSemiSync => self.load_semi_sync().await?,
+            Action::LowerSemiSync => self.semi_sync_source(false, 0).await?,
+            Action::RestoreSemiSync { settings } => self.restore_semi_sync(*settings).await?,
+            Action::DisconnectReplica { uuid, hosts } => self.disconnect_replica(uuid, hosts).await?,
+            Action::PersistReadOnly { on } => self.persist_read_only(*on).await?,
             Action::EmptyCommit => self.empty_commit().await?,
             Action::AllowConnections { more } => {
                 self.execute("SET GLOBAL max_connections", &change::connections(*more)).await?

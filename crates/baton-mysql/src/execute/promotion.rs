@@ -46,7 +46,23 @@ const KILLS_AT_ONCE: usize = 100;
 
 impl ActionContext<'_> {
     /// Kills all ordinary client connections, and returns the process list that it used.
+    ///
+    /// On MariaDB one session waits for the ACK of its whole commit group, and killing it confirms the others' commits
+    /// (M17). It is spared until [`Self::kill_waiting_clients`].
     async fn kill_clients(&mut self) -> Result<Vec<Row>, Failed> {
+        let mysql = self.version().flavor == Flavor::MySql;
+        self.kill_clients_if(|process| mysql || !process.waits_for_ack()).await
+    }
+
+    /// Kills the sessions that [`Self::kill_clients`] has spared. No new write may be able to begin.
+    async fn kill_waiting_clients(&mut self) -> Result<(), Failed> {
+        if self.version().flavor == Flavor::MariaDb {
+            self.kill_clients_if(Process::waits_for_ack).await?;
+        }
+        Ok(())
+    }
+
+    async fn kill_clients_if(&mut self, is_due: impl Fn(&Process) -> bool) -> Result<Vec<Row>, Failed> {
         let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
         let processes: Vec<_> = rows.iter().filter_map(Process::read).collect();
         let me = self.main.session.id();
@@ -56,7 +72,12 @@ impl ActionContext<'_> {
         // so there the connection must still be killed.
         let mysql = self.version().flavor == Flavor::MySql;
         let is_live_client = |process: &&Process| process.is_client(&own) && !(mysql && process.command == "Killed");
-        let clients: Vec<_> = processes.iter().filter(is_live_client).map(|process| process.id).collect();
+        let clients: Vec<_> = processes
+            .iter()
+            .filter(is_live_client)
+            .filter(|process| is_due(process))
+            .map(|process| process.id)
+            .collect();
         for some in clients.chunks(KILLS_AT_ONCE).take(KILLS_MAX / KILLS_AT_ONCE) {
             self.kill(some).await?;
         }

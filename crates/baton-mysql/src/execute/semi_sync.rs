@@ -1,19 +1,26 @@
 //! Actions that configure semi-sync on the source and replica sides, and that load its plugins.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
 use super::{
     super::{
-        dialect::{SemiSyncNaming, probe::PROCESSES, promotion, semi_sync},
-        probe::processes::Process,
+        dialect::{
+            SemiSyncNaming,
+            probe::{PROCESSES, Part},
+            promotion, semi_sync,
+        },
+        probe::{host_part, processes::Process},
         session::Session,
     },
     context::{ActionContext, Failed},
     remaining_ms,
 };
-use baton_core::model::observation::{Observation, Receiver};
+use baton_core::model::{
+    observation::{Observation, Receiver},
+    protection::SourceSettings,
+};
 
 /// Timeout and polling interval of the wait for a receiver to connect.
 const CONNECT_WAIT: Duration = Duration::from_millis(1000);
@@ -77,11 +84,50 @@ impl ActionContext<'_> {
             self.semi_sync_source(true, acks).await?;
             self.execute(
                 "SET GLOBAL rpl_semi_sync_source_wait_no_replica = ON",
-                &semi_sync::wait_without_replicas(naming),
+                &semi_sync::wait_without_replicas(naming, true),
             )
             .await?;
         }
         Ok(())
+    }
+
+    pub(super) async fn restore_semi_sync(&mut self, settings: SourceSettings) -> Result<(), Failed> {
+        let naming = self.detect_semi_sync_naming().await?;
+        for text in naming.map(|naming| semi_sync::restore(naming, settings)).unwrap_or_default() {
+            // MariaDB has no wait count.
+            self.execute_if_supported("SET GLOBAL for the semi-sync settings", &text).await?;
+        }
+        Ok(())
+    }
+
+    /// Kills the binlog dump threads of a replica. A server that does not show UUIDs is searched by `hosts`, and only a
+    /// single match is certain to be that replica.
+    pub(super) async fn disconnect_replica(&mut self, uuid: &str, hosts: &BTreeSet<String>) -> Result<(), Failed> {
+        let is_denied = self.main.cache.denied.contains(&Part::Dumps);
+        if self.version().has_replication_tables() && self.main.session.performance_schema && !is_denied {
+            let ids = self.query_ids("the query for binlog dump threads", &semi_sync::dump_threads(uuid)).await?;
+            return self.kill(&ids).await;
+        }
+        let rows = self.query("SHOW PROCESSLIST", PROCESSES).await?;
+        let dumps = rows.iter().filter_map(Process::read).filter(Process::dumps);
+        match Vec::from_iter(dumps.filter(|dump| hosts.contains(&host_part(&dump.host))).map(|dump| dump.id))[..] {
+            [] => Ok(()),
+            [id] => self.kill(&[id]).await,
+            _ => Err(Failed::Precondition("several binlog dump threads serve the replica's host".to_owned())),
+        }
+    }
+
+    /// Persists `super_read_only` without changing a writable server, or removes the persisted value.
+    pub(super) async fn persist_read_only(&mut self, on: bool) -> Result<(), Failed> {
+        if !on {
+            return self.execute("RESET PERSIST super_read_only", promotion::UNPERSIST_READ_ONLY).await;
+        }
+        match self.execute("SET PERSIST_ONLY super_read_only", promotion::PERSIST_READ_ONLY).await {
+            Err(Failed::Refused(..)) if self.quick_probe().await?.settings.read_only => {
+                self.execute("SET PERSIST super_read_only", promotion::PERSIST_CURRENT_READ_ONLY).await
+            }
+            result => result,
+        }
     }
 
     /// Enables or disables semi-sync on a replica, restarts the receiver to apply the change, and waits briefly for it

@@ -55,6 +55,9 @@ impl ProbeResult {
             user: row.text(&["Source_User", "Master_User"]),
             source_server_id: row.number(&["Master_Server_Id"]).filter(|_| self.version.flavor == Flavor::MariaDb),
             verifies_host: tls && verifies,
+            // A restart clears the source's ID and keeps its UUID. A change of the source clears both.
+            awaits_first_connection: row.number(&["Source_Server_Id", "Master_Server_Id"]) == Some(0_u32)
+                && row.text(&["Source_UUID", "Master_UUID"]).is_none_or(|uuid| !uuid.is_empty()),
             filters: definition::filters(row.0),
         };
         Some(Channel {

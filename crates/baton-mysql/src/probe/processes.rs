@@ -59,6 +59,11 @@ impl Process {
         })
     }
 
+    /// Returns whether this thread waits for a semi-sync ACK.
+    pub(crate) fn waits_for_ack(&self) -> bool {
+        self.state.starts_with("Waiting for semi-sync ACK")
+    }
+
     /// Returns whether this thread runs an `INSERT`.
     pub(crate) fn inserts(&self) -> bool {
         self.info.trim_start().starts_with("INSERT")

@@ -37,7 +37,10 @@ impl ProbeResult {
 
 pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> Setup {
     let checks = &cache.beside;
+    let is_zero = |name: &str| cache.status.iter().any(|(found, value)| found == name && value == "0");
     let probed = Setup {
+        is_unwritten: is_zero("binlog_cache_use") && is_zero("binlog_stmt_cache_use"),
+        may_persist_read_only: checks.checkup.may_persist_read_only,
         lock: cache.lock,
         binlog_readers: cache.binlog_readers.clone(),
         registered: cache.registered.clone(),
@@ -66,6 +69,7 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
         restart_risk: risks.filter_map(|channel| restart_risk(channel, checks)).next().map(str::to_owned),
         logins: checks.trials.iter().map(login).collect(),
         accounts: survey.accounts.clone(),
+        administrators: survey.administrators.clone(),
         ip_addresses: survey.ip_addresses.clone(),
         portable_channels: portable.map(|channel| channel.name.clone()).collect(),
         events: survey.events.clone(),

@@ -84,7 +84,6 @@ impl StatusReporter {
         let leadership = shared.clone();
         let writer = StatusWriter::new(&shared.low_priority_client, &key)
             .with_permits(shared.status_writes.clone())
-            .storing_defaults()
             .run(receiver, move || leadership.leads());
         Self {
             collector: GarbageCollector::new(shared.client.clone(), key.clone()),

@@ -1,7 +1,7 @@
 //! Converts `spec.detection`, `spec.failover` and `spec.durability` to the core's policy types.
 
 use crate::{
-    core::model::policy::{DataLoss, Detection, Failover, Mode, OldPrimary, SemiSync, Tier},
+    core::model::policy::{DataLoss, Detection, Failover, Mode, OldPrimary, Policy, ReadOnlyPrimary, SemiSync, Tier},
     v1alpha1::{mysql_cluster as wire, mysql_cluster::MysqlClusterSpec},
 };
 
@@ -27,7 +27,11 @@ pub(super) fn failover(spec: &MysqlClusterSpec) -> Failover {
         mode: mode(given.mode),
         intermediate: mode(given.intermediate),
         stalled: mode(given.stalled_primary),
-        read_only: mode(given.read_only_primary),
+        read_only: match given.read_only_primary {
+            wire::ReadOnlyPrimary::Automatic => ReadOnlyPrimary::Automatic,
+            wire::ReadOnlyPrimary::AfterRestart => ReadOnlyPrimary::AfterRestart,
+            wire::ReadOnlyPrimary::DetectOnly => ReadOnlyPrimary::DetectOnly,
+        },
         by_job: given.executor == wire::Executor::Job,
         data_loss: given.data_loss.map(|choice| match choice {
             wire::DataLoss::Refuse => DataLoss::Refuse,
@@ -54,11 +58,21 @@ fn mode(given: wire::Mode) -> Mode {
     }
 }
 
-/// Returns the semi-sync policy if `durability.mode` is `SemiSync`. `acks` and `zones` default to 1.
+/// Returns the semi-sync policy, unless `durability.mode` is `AsFound`. `acks` and `zones` default to 1.
 pub(super) fn semi_sync(spec: &MysqlClusterSpec) -> Option<SemiSync> {
-    let given = &spec.durability;
-    let wanted = SemiSync { acks: given.acks.unwrap_or(1), zones: given.zones.unwrap_or(1) };
-    (given.mode == wire::DurabilityMode::SemiSync).then_some(wanted)
+    let (acks, zones) = (spec.durability.acks.unwrap_or(1), spec.durability.zones.unwrap_or(1));
+    match spec.durability_mode() {
+        wire::DurabilityMode::Auto => Some(SemiSync::AUTO),
+        wire::DurabilityMode::SemiSync => Some(SemiSync { acks, zones, lowers: false }),
+        wire::DurabilityMode::AsFound => None,
+    }
+}
+
+/// Makes the engine undo its changes to the servers of a cluster that is being deleted.
+pub(super) fn release_if_deleted(policy: &mut Policy, cluster: &wire::MysqlCluster) {
+    if cluster.metadata.deletion_timestamp.is_some() && cluster.has_changed_servers() {
+        (policy.semi_sync, policy.auto, policy.failover.mode) = (None, false, Mode::DetectOnly);
+    }
 }
 
 /// Returns the factor by which background checks run less often. They would otherwise cost more CPU than the probes of

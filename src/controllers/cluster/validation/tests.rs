@@ -9,7 +9,7 @@ use crate::{
     controllers::{model::routes::ServiceConfig, routing::services::ServiceRole},
     core::model::{
         observation::Identity,
-        policy::{DataLoss, Detection, Failover, Mode, OldPrimary, SemiSync, ServerFacts, Tier},
+        policy::{DataLoss, Detection, Failover, Mode, OldPrimary, ReadOnlyPrimary, SemiSync, ServerFacts, Tier},
     },
     k8s::secrets::fetch,
     testing::api_server::ApiServer,
@@ -138,7 +138,7 @@ async fn every_spec_field_reaches_the_policy() {
         mode: Mode::DetectOnly,
         intermediate: Mode::DetectOnly,
         stalled: Mode::DetectOnly,
-        read_only: Mode::Automatic,
+        read_only: ReadOnlyPrimary::Automatic,
         by_job: true,
         data_loss: Some(DataLoss::Accept),
         block_ms: 0,
@@ -150,7 +150,7 @@ async fn every_spec_field_reaches_the_policy() {
         keep_records: 1,
     };
     assert_eq!(policy.failover, failover);
-    assert_eq!(policy.semi_sync, Some(SemiSync { acks: 2, zones: 3 }));
+    assert_eq!(policy.semi_sync, Some(SemiSync { acks: 2, zones: 3, lowers: false }));
     assert!(desired.connect.keeps_semi_sync);
     assert!(policy.repair_replicas);
     assert_eq!(

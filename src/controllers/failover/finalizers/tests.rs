@@ -22,7 +22,7 @@ fn record(metadata: &Value, phase: &str, message: &str) -> Value {
 fn tracking(cluster: Option<Value>, record: Value) -> Finalizers {
     let finalizers = Finalizers::default();
     let cluster: Option<ObjectMeta> = cluster.map(|meta| serde_json::from_value(meta).unwrap());
-    finalizers.track_clusters(cluster.iter());
+    finalizers.track_clusters(cluster.iter().map(|meta| (meta, false)));
     finalizers.track_records(&[&DeserializeGuard(Ok(serde_json::from_value(record).unwrap()))]);
     finalizers
 }

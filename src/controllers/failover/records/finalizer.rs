@@ -20,7 +20,7 @@ use crate::{
         deadline::{CallError, within},
         stored_cluster::StoredCluster,
     },
-    v1alpha1::{FINALIZER_RECOVERY, MysqlFailover},
+    v1alpha1::{FINALIZER_RECOVERY, MysqlFailover, mysql_cluster::SemiSyncStatus},
 };
 
 /// Longest time by which a slow patch of the `MysqlCluster` delays a recovery.
@@ -103,7 +103,8 @@ impl Records {
             // Leave a cluster that is being deleted to the finalizer controller, which first checks for other running
             // recoveries.
             let cluster = self.cluster().await.ok().filter(|it| it.meta().deletion_timestamp.is_none())?;
-            self.try_set(&self.clusters, cluster.meta(), false).await
+            let semi_sync = cluster.status.as_ref().and_then(|status| status.semi_sync.as_ref());
+            self.try_set(&self.clusters, cluster.meta(), semi_sync.is_some_and(SemiSyncStatus::has_changes)).await
         };
         tokio::join!(self.try_set(&self.records, record.meta(), false), cluster);
     }

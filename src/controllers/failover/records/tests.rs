@@ -100,6 +100,9 @@ fn recovery(epoch: u64, executor: &str) -> Recovery {
         hooks: vec![Run { hook: "tell".to_owned(), on: Event::PostFailover }],
         message: "on its way".to_owned(),
         acknowledged: false,
+        required_set: None,
+        revision: None,
+        starts_alone: false,
     }
 }
 

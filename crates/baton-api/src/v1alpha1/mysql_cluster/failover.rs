@@ -12,10 +12,11 @@ use crate::v1alpha1::common::Duration;
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!has(self.zones) || self.zones <= (has(self.acks) ? self.acks : 1) + 1", "durability.zones must be at most durability.acks + 1: one zone per semi-sync ACK, plus the primary's zone"))]
 pub struct Durability {
-    /// AsFound: Baton reports what the servers' semi-sync settings guarantee and does not change them.
-    /// SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
-    /// the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits. Default: AsFound, or
-    /// SemiSync with instances alone and a count above 1. One or two instances with AsFound replicate asynchronously.
+    /// Auto: Baton keeps lossless semi-sync on whenever a replica can send ACKs, lets writes go on when none can, and
+    /// fails over only if no confirmed commit is lost. It does so only while failover.mode is Automatic. SemiSync: commits
+    /// always wait for acks replicas. AsFound: Baton does not change semi-sync, and a failover may lose the last commits.
+    /// One or two instances with AsFound replicate asynchronously. Default: Auto, or with instances alone AsFound for one
+    /// and SemiSync from three on.
     #[serde(default)]
     pub mode: DurabilityMode,
 
@@ -35,8 +36,10 @@ pub struct Durability {
 /// Whether Baton manages semi-synchronous replication.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum DurabilityMode {
-    /// The user configures semi-sync, and Baton only reports the result.
+    /// Baton maintains lossless semi-sync while a replica can send ACKs.
     #[default]
+    Auto,
+    /// The user configures semi-sync, and Baton only reports the result.
     AsFound,
     /// Baton configures and maintains lossless semi-sync.
     SemiSync,
@@ -61,7 +64,8 @@ pub struct Detection {
 
     /// Handling of replica settings that delay the detection of a hung primary. Report: Baton reports them as
     /// DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
-    /// the primary's replicas. Default: Report, or Enforce with instances alone.
+    /// the primary's replicas. Default: Enforce, or Report for existing servers with durability.mode AsFound or
+    /// failover.mode DetectOnly.
     #[serde(default)]
     pub replication_settings: ReplicationSettings,
 
@@ -117,9 +121,9 @@ pub enum Tier {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ReplicationSettings {
     /// Baton only reports the settings.
-    #[default]
     Report,
     /// Baton corrects the settings.
+    #[default]
     Enforce,
 }
 
@@ -132,9 +136,8 @@ pub struct Failover {
     #[serde(default)]
     pub mode: Mode,
 
-    /// Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic (default):
-    /// Baton moves its replicas to another source, even if mode is DetectOnly. DetectOnly: Baton only reports the
-    /// failure.
+    /// Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic: Baton
+    /// moves its replicas to another source. DetectOnly: Baton only reports the failure. Default: the value of mode.
     #[serde(default)]
     pub intermediate: Mode,
 
@@ -144,12 +147,12 @@ pub struct Failover {
     #[serde(default)]
     pub stalled_primary: Mode,
 
-    /// Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
-    /// no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
-    /// DetectOnly: Baton only reports it. Default: DetectOnly, or Automatic with instances alone. blockPeriod does not
-    /// apply to an instance.
-    #[serde(default = "detect_only")]
-    pub read_only_primary: Mode,
+    /// Handling of a read-only primary. Baton makes it writable only if it has every confirmed commit. AfterRestart: only
+    /// if it has been read-only since it started. Automatic: whatever has made it read-only, at most once per blockPeriod
+    /// unless it is an instance. DetectOnly: Baton only reports it. Default: AfterRestart, or DetectOnly if mode is
+    /// DetectOnly, or Automatic with instances alone.
+    #[serde(default)]
+    pub read_only_primary: ReadOnlyPrimary,
 
     /// Process that executes a failover. Operator (default): the operator promotes the new primary, and a Job does the
     /// remaining steps if Jobs are enabled. Job: a Job executes the whole failover, so the outage includes the start of
@@ -158,8 +161,9 @@ pub struct Failover {
     pub executor: Executor,
 
     /// Whether a failover may lose commits that were confirmed to clients. Refuse: fail over only if lossless semi-sync
-    /// proves that none is lost. Accept: fail over and record the loss. If unset, Baton refuses only when the primary
-    /// uses semi-sync and transactions are known to be missing.
+    /// proves that none is lost. Accept: fail over and record the loss. If unset, durability.mode Auto refuses
+    /// an automatic failover without that proof. Otherwise Baton refuses a known loss with semi-sync, and without it a
+    /// known loss of more than the last 10 seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_loss: Option<DataLoss>,
 
@@ -221,7 +225,7 @@ impl Default for Failover {
             mode: Mode::default(),
             intermediate: Mode::default(),
             stalled_primary: Mode::default(),
-            read_only_primary: detect_only(),
+            read_only_primary: ReadOnlyPrimary::default(),
             executor: Executor::default(),
             data_loss: None,
             block_period: block_period(),
@@ -234,10 +238,6 @@ impl Default for Failover {
             keep_records: keep_records(),
         }
     }
-}
-
-fn detect_only() -> Mode {
-    Mode::DetectOnly
 }
 
 fn block_period() -> Duration {
@@ -262,6 +262,18 @@ pub enum Mode {
     DetectOnly,
 }
 
+/// The cases in which Baton makes a read-only primary writable again.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum ReadOnlyPrimary {
+    /// Whatever has made it read-only.
+    Automatic,
+    /// Only if it has been read-only since it started.
+    #[default]
+    AfterRestart,
+    /// Baton only reports it.
+    DetectOnly,
+}
+
 /// Process that executes a failover.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Executor {
@@ -272,8 +284,7 @@ pub enum Executor {
     Job,
 }
 
-/// Policy for a failover that may lose confirmed commits. If it is unset, Baton refuses only when the primary uses
-/// semi-sync and transactions are known to be missing.
+/// Policy for a failover that may lose confirmed commits.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataLoss {
     /// Fail over only if it is proven that nothing is lost, which requires lossless semi-sync.

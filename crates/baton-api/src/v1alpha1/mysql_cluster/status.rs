@@ -145,7 +145,7 @@ pub struct MysqlClusterStatus {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct EffectiveSettings {
-    /// Value of spec.durability.mode.
+    /// Value of spec.durability.mode. Auto becomes AsFound if spec.failover.mode is DetectOnly.
     pub durability_mode: String,
 
     /// Value of spec.detection.tier.
@@ -397,6 +397,64 @@ pub struct SemiSyncStatus {
     /// server_uuid by address, for servers that are pods. Identifies a pod that was recreated with a new IP address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub uuids: BTreeMap<String, String>,
+
+    /// State of durability.mode Auto.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto: Option<AutoStatus>,
+
+    /// server_uuid of the servers on which Baton may have persisted super_read_only.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub persisted_read_only: Vec<String>,
+}
+
+impl SemiSyncStatus {
+    /// Checks whether Baton has changed settings that it must restore when it stops managing the servers.
+    #[must_use]
+    pub fn has_changes(&self) -> bool {
+        self.auto.is_some() || !self.persisted_read_only.is_empty()
+    }
+}
+
+/// State of durability.mode Auto.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct AutoStatus {
+    /// True if every commit that source has confirmed is on one of the ackers. It counts only if epoch equals
+    /// status.epoch. Otherwise the primary is alone, and is not replaced automatically.
+    pub protected: bool,
+
+    /// Epoch to which status.semiSync applies.
+    pub epoch: u64,
+
+    /// Number of writes of status.semiSync.
+    pub revision: u64,
+
+    /// Semi-sync settings from before Baton's first change, which it restores when it stops managing them.
+    pub found: FoundSettings,
+}
+
+/// Semi-sync settings of a cluster.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct FoundSettings {
+    /// rpl_semi_sync_source_enabled on the primary.
+    pub enabled: bool,
+
+    /// True if rpl_semi_sync_source_wait_point was AFTER_SYNC.
+    pub after_sync: bool,
+
+    /// rpl_semi_sync_source_timeout, in milliseconds.
+    pub timeout_ms: u64,
+
+    /// rpl_semi_sync_source_wait_for_replica_count.
+    pub wait_count: u32,
+
+    /// rpl_semi_sync_source_wait_no_replica.
+    pub wait_no_replica: bool,
+
+    /// Addresses of the servers with rpl_semi_sync_replica_enabled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ackers: Vec<String>,
 }
 
 /// A problem that Baton has detected.

@@ -80,6 +80,11 @@ pub struct MysqlFailoverStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_primary_set: Option<String>,
 
+    /// The part of oldPrimarySet that was 10 seconds old. Without lossless semi-sync, the new primary must have it unless
+    /// spec.failover.dataLoss is Accept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub required_set: Option<String>,
+
     /// True if the failover was forced and Baton considered the old primary dead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub old_primary_dead: bool,
@@ -316,6 +321,12 @@ pub struct AcknowledgementStatus {
     /// True if the old primary confirmed no commit to a client without waitCount ACKs (lossless semi-sync).
     #[serde(default)]
     pub lossless: bool,
+    /// Revision of the cluster's status.semiSync that proved this, with durability.mode Auto.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// True if the new primary becomes writable without semi-sync, which Baton enables after the recovery.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_alone: bool,
 }
 
 /// A step executed on a server.

@@ -53,7 +53,7 @@ pub(super) const GROUPS: &[Group] = &[
     ),
     group(
         Place(
-            "set `spec.durability`: with `mode: SemiSync`, Baton configures and maintains semi-sync; `acks` is the wait count",
+            "set `spec.durability`: by default, Baton maintains semi-sync while a replica can send ACKs; with `mode: SemiSync`, commits always wait for `acks` replicas",
         ),
         &[
             ("EnforceExactSemiSyncReplicas", Flag),

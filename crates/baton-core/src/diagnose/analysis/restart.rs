@@ -8,7 +8,7 @@ use crate::{
         action::Action,
         id::ServerAddr,
         observation::{Observation, Receiver},
-        policy::Policy,
+        policy::{Mode, Policy},
         snapshot::Snapshot,
         version::Flavor,
     },
@@ -18,7 +18,12 @@ use crate::{
 /// receiver of a GTID channel there can discard the relay logs.
 #[must_use]
 pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<PlannedAction> {
-    let wanted = analyses.iter().filter(|analysis| analysis.actionable() && analysis.act == Act::RestartReceivers);
+    let acts = |analysis: &&Analysis| {
+        let is_primary = snapshot.primary.as_ref() == Some(&analysis.server);
+        let mode = if is_primary { policy.failover.mode } else { policy.failover.intermediate };
+        mode == Mode::Automatic && analysis.actionable() && analysis.act == Act::RestartReceivers
+    };
+    let wanted = analyses.iter().filter(acts);
     let allowed = |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none();
     wanted.flat_map(|analysis| of_source(snapshot, &analysis.server)).filter(allowed).collect()
 }

@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(after(|cluster, _| cluster.server("r2").observation.channels[0].heartbeats += 1), []);
         assert_eq!(after(|_, policy| policy.failover.mode = Mode::DetectOnly), []);
         assert_eq!(after(|cluster, _| cluster.server("r2").observation.semi_sync.replica_active = true), []);
-        assert_eq!(after(|_, policy| policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 })), []);
+        assert_eq!(after(|_, policy| policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false })), []);
         assert_eq!(after(|_, policy| assert!(policy.maintenance.insert(addr("p")))), []);
         assert_eq!(after(|_, policy| assert!(policy.maintenance.insert(addr("r1")))), [addr("r2")]);
         assert_eq!(after(|cluster, _| cluster.server("r1").observation.setup.tests_source = false), [addr("r2")]);

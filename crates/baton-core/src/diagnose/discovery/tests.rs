@@ -154,7 +154,14 @@ fn never_seen_server_is_removed_early_if_the_primary_does_not_list_it() {
 fn dropped_semi_sync_replica_is_removed_only_while_the_primary_responds() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let ackers = ["r1", "r2"].map(addr).into();
-    cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    cluster.snapshot.ledger.read = Some(Membership {
+        source: addr("p"),
+        acks: 1,
+        ackers,
+        uuids: [].into(),
+        persisted_read_only: Default::default(),
+        protection: None,
+    });
     cluster.snapshot.servers.get_mut(&addr("r2")).unwrap().named = true;
     assert!(forgotten(&cluster.snapshot, &policy()).is_empty(), "no server has been probed");
     ["p", "r2"].into_iter().for_each(|name| cluster.fail(name, FailureKind::Silent));
@@ -181,7 +188,14 @@ fn deleted_semi_sync_pod_stays_until_other_replicas_have_its_transactions() {
         // wait for it.
         cluster.server("r3").observation.executed = transactions(1, 101);
         let ackers = ["r1", "r2"].map(addr).into();
-        cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+        cluster.snapshot.ledger.read = Some(Membership {
+            source: addr("p"),
+            acks: 1,
+            ackers,
+            uuids: [].into(),
+            persisted_read_only: Default::default(),
+            protection: None,
+        });
         cluster.snapshot.servers.get_mut(&addr("r2")).unwrap().named = true;
         cluster.server("r2").observation.executed = transactions(1, 101);
         cluster.look();
@@ -298,7 +312,14 @@ fn an_address_that_never_answered_is_dropped_when_the_networks_exclude_it() {
     assert!(forgotten(&snapshot, &limited_to("192.0.2.0/24")).is_empty());
     assert_eq!(forgotten(&snapshot, &limited_to("10.0.0.0/8")), [addr("192.0.2.9")]);
     let ackers = [addr("192.0.2.9")].into();
-    snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    snapshot.ledger.read = Some(Membership {
+        source: addr("p"),
+        acks: 1,
+        ackers,
+        uuids: [].into(),
+        persisted_read_only: Default::default(),
+        protection: None,
+    });
     assert!(forgotten(&snapshot, &limited_to("10.0.0.0/8")).is_empty(), "the server may have confirmed writes");
 }
 

@@ -82,6 +82,7 @@ mod tests {
             policy: &policy,
             semi_sync: false,
             lossless: false,
+            required_set: None,
         });
         decision.outcome.map(|chosen| chosen.server)
     }

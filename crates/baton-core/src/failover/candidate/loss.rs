@@ -4,15 +4,20 @@ use super::{Chosen, NoCandidate, SelectionInput};
 use crate::{
     failover::recovery::Loss,
     model::{gtid::GtidSet, observation::Observation, policy::DataLoss, version::Flavor},
+    rules::{Rule, holds},
 };
 
 /// Returns `chosen` if the policy allows its data loss.
 ///
-/// A certain loss is allowed only if `accept` is true, which is false by default with semi-sync. A possible loss is
-/// refused only if `failover.dataLoss` is explicitly `Refuse`.
+/// A certain loss is allowed only if `accept` is true, which is false by default with semi-sync. Only
+/// `dataLoss: Accept` lets it include the required set. A possible loss is refused only if `failover.dataLoss` is explicitly `Refuse`.
 pub(super) fn allowed(input: &SelectionInput<'_>, chosen: Chosen, accept: bool) -> Result<Chosen, NoCandidate> {
+    let is_bounded = input.policy.failover.data_loss != Some(DataLoss::Accept) && holds(Rule::LossIsBounded);
     match &chosen.loss {
         Loss::AtLeast(missing) if !accept => Err(NoCandidate::KnownLoss(missing.count())),
+        Loss::AtLeast(missing) if is_bounded && !chosen.set.contains(input.required_set.unwrap_or(missing)) => {
+            Err(NoCandidate::OldLoss(missing.count()))
+        }
         Loss::Unknown if input.policy.failover.data_loss == Some(DataLoss::Refuse) => Err(NoCandidate::MayLose),
         _ => Ok(chosen),
     }

@@ -43,6 +43,7 @@ fn chosen_by(saw: bool, change: impl Fn(&mut Cluster, &mut Policy)) -> (Result<S
         policy: &policy,
         semi_sync: true,
         lossless: true,
+        required_set: None,
     });
     let first = decision.candidates.iter().find(|listed| listed.server == addr("r1")).unwrap();
     (decision.outcome.map(|chosen| chosen.server), first.reason.clone())
@@ -239,6 +240,7 @@ fn transactions_that_could_not_be_compared_are_not_called_errant() {
         policy: &policy(),
         semi_sync: true,
         lossless: true,
+        required_set: None,
     });
     let reason = &decision.candidates[0].reason;
     assert!(decision.outcome.is_err() && reason.contains("may have 3 errant transactions; "), "{reason}");
@@ -347,6 +349,7 @@ fn previously_chosen_server_with_a_waiting_epoch_write_ranks_first() {
             policy: &policy(),
             semi_sync: true,
             lossless: true,
+            required_set: None,
         });
         assert_eq!(decision.outcome.map(|chosen| chosen.server), Ok(addr(waits)));
     }

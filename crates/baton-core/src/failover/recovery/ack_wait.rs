@@ -79,6 +79,11 @@ impl AckWait {
         probe.semi_sync.source.as_ref().is_some_and(waits)
     }
 
+    /// Checks whether the replicas have had the time in which they normally connect.
+    pub(super) fn has_lasted(&self) -> bool {
+        self.paused_polls >= STALE_POLLS
+    }
+
     /// Returns whether the wait has outdated the promotion lock. The caller must then take the lock again.
     pub(super) fn take_stale_lock(&mut self) -> bool {
         let stale = self.paused_polls >= self.locked_at_poll + STALE_POLLS;

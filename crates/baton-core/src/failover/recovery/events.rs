@@ -9,7 +9,7 @@ use crate::model::{
     action::{Action, ActionError},
     id::ServerAddr,
     observation::{ApplyRate, FailureKind, Observation},
-    snapshot::lost_transactions::LostTransactions,
+    snapshot::lost_transactions::{LostTransactions, Outage},
     time::Mono,
 };
 
@@ -103,10 +103,14 @@ impl Machine {
                 if probe.executed.count() != before {
                     self.clock.progress_at = gate.now;
                 }
-                let returned = member.error.is_some();
+                let outage = match &member.error {
+                    None => Outage::None,
+                    Some(error) if error.server_down => Outage::Process,
+                    Some(_) => Outage::Host,
+                };
                 let displaced = displaced(member, probe, self.record.server_uuids.get(server));
                 member.forgot =
-                    LostTransactions::fold(member.forgot.take(), member.probe.as_ref(), probe, returned).or(displaced);
+                    LostTransactions::fold(member.forgot.take(), member.probe.as_ref(), probe, outage).or(displaced);
                 let apply_rate = ApplyRate::after(member.probe.as_ref(), probe);
                 member.probe = Some(Observation { apply_rate, ..(**probe).clone() });
                 member.error = None;

@@ -126,9 +126,18 @@ impl Machine {
                 && !member.is_down()
                 && !self.cannot_get_acks(addr, member);
             silent && holds(Rule::SilentWinner)
+                || self.may_have_only_copy(addr, member)
                 || member.link.stopped && member.was_made_writable() && self.selection.rejected.contains_key(*addr)
         };
         self.members.iter().find(may).map(|(addr, _)| addr)
+    }
+
+    /// Checks whether the chosen server may have confirmed commits alone, and cannot be compared with the others now.
+    fn may_have_only_copy(&self, addr: &ServerAddr, member: &Member) -> bool {
+        let is_chosen = self.record.new_primary.as_ref() == Some(addr);
+        let was_open = member.changes.unfence_sent || self.selection.inherited;
+        let must_keep = self.record.starts_alone && !self.accepts_loss() && holds(Rule::AloneWinner);
+        must_keep && is_chosen && was_open && !member.link.stopped
     }
 
     /// Checks whether commits on `server`, a server that may have been made writable, need more ACKs than the replicas
@@ -145,6 +154,7 @@ impl Machine {
         let running = self.members.iter().filter(runs).count().saturating_add(downstream);
         let acks = self.policy.semi_sync.map_or(self.durability.wait_count, |spec| spec.acks);
         self.durability.wait_count > 0
+            && !self.record.starts_alone
             && !self.accepts_loss()
             && u32::try_from(running).is_ok_and(|running| running < acks)
     }

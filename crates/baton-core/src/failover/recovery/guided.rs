@@ -78,6 +78,7 @@ impl Machine {
         // Direct fences replace the quorum, so these fields describe the new primary.
         record.ackers = plan.semi_sync_replicas.iter().cloned().collect();
         (record.wait_count, record.unknown_ackers, record.lossless) = (plan.wait_count, 0, false);
+        (record.revision, record.required_set) = (None, None);
         let ended = plan.supersedes.iter().map(|name| format!("this recovery supersedes MysqlFailover {name}"));
         let notes = ended.chain(plan.warnings.iter().cloned());
         record.evidence = notes.map(|saw| Evidence { server: chosen.clone(), saw, at_ms: 0 }).collect();

@@ -24,7 +24,7 @@ use crate::{
         gtid::GtidSet,
         id::{Epoch, ServerAddr},
         observation::{FailureKind, Observation},
-        policy::Policy,
+        policy::{Policy, SemiSync},
         snapshot::{Reach, ServerState, Snapshot},
         time::Mono,
     },
@@ -52,6 +52,7 @@ impl Recovery {
             old_primary_uuid: None,
             server_uuids: BTreeMap::new(),
             old_primary_set: None,
+            required_set: None,
             old_primary_dead: false,
             new_primary: None,
             promoted_set: None,
@@ -64,6 +65,8 @@ impl Recovery {
             unknown_ackers: 0,
             wait_count: 0,
             lossless: false,
+            revision: None,
+            starts_alone: false,
             steps: Vec::new(),
             began_ms: None,
             timings: Timings::default(),
@@ -90,8 +93,15 @@ impl Machine {
     ) -> Self {
         let old_primary = cause.server.clone();
         let durability = Durability::found(snapshot, &old_primary);
+        let old_primary_set = last_executed_set(snapshot, &old_primary);
+        let required =
+            snapshot.required_set(&old_primary).filter(|_| old_primary_set.is_some() && !durability.lossless);
         let record = Recovery {
-            old_primary_set: last_executed_set(snapshot, &old_primary),
+            required_set: required.cloned(),
+            old_primary_set,
+            // A restart has reset semi-sync on a primary that is made writable again.
+            revision: snapshot.protects(&old_primary).filter(|_| !cause.reopens()),
+            starts_alone: policy.may_run_alone(),
             old_primary_uuid: server_uuid(snapshot, &old_primary),
             server_uuids: other_server_uuids(snapshot, &old_primary),
             ackers: durability.ackers.iter().cloned().collect(),
@@ -226,7 +236,8 @@ impl Machine {
             abort_reason: None,
             // An aborted recovery restores the old primary's previous semi-sync wait count instead of using the
             // persisted semi-sync membership.
-            membership: reopen::persisted_membership(snapshot, policy, &record.old_primary).filter(|_| reopens),
+            membership: reopen::persisted_membership(snapshot, policy, &record.old_primary)
+                .filter(|_| reopens && !record.starts_alone),
             // A non-empty reason means that a user requested the recovery.
             objection: reopens
                 .then(|| reopen::objection(snapshot, policy, &record.old_primary, !record.cause.reason.is_empty()))
@@ -235,8 +246,8 @@ impl Machine {
         let now = snapshot.at;
         Self {
             forced: Forced::of(&record, snapshot.last(&record.old_primary), answering.is_some()),
+            policy: policy_of(&record, policy),
             record,
-            policy: policy.clone(),
             durability,
             stage: Stage::Begin,
             clock: Clock { first_sign, stage_since: now, progress_at: now, retry_at: now },
@@ -254,6 +265,15 @@ impl Machine {
             handoff: Handoff::default(),
         }
     }
+}
+
+/// Returns the policy under which `record` was decided. A Job does not know how [`Policy::adapt_to`] has changed it.
+fn policy_of(record: &Recovery, policy: &Policy) -> Policy {
+    let mut policy = policy.clone();
+    if policy.may_run_alone() && !record.starts_alone {
+        policy.semi_sync = record.revision.map(|_| SemiSync { acks: record.wait_count, zones: 1, lowers: false });
+    }
+    policy
 }
 
 /// Returns a server's last known executed set, unless it is too long to persist.

@@ -56,7 +56,7 @@ pub(super) enum PromotionStep {
     Drain,
     /// Take the promotion lock.
     Claim,
-    /// Enable the source side of semi-sync.
+    /// Enable the source side of semi-sync, or disable it on a server that starts alone.
     SemiSync,
     /// Write the epoch row.
     Epoch,
@@ -168,6 +168,9 @@ impl Machine {
             PromotionStep::Drain => None,
             PromotionStep::Claim => {
                 Some((Action::Claim { epoch: self.record.epoch, valid_ms: lease_ms }, ACTION_MS.min(lease_ms)))
+            }
+            PromotionStep::SemiSync if self.record.starts_alone => {
+                Some((Action::SemiSyncSource { on: false, wait_count: 0 }, ACTION_MS.min(lease_ms)))
             }
             PromotionStep::SemiSync | PromotionStep::SemiSyncAfterEpoch => {
                 Some((self.source_side_on(), ACTION_MS.min(lease_ms)))
@@ -302,6 +305,9 @@ impl Machine {
     fn on_promotion_step_done(&mut self, gate: Gate, action: &Action) {
         self.promotion.step = match action {
             Action::Claim { .. } => self.step_after_lock(),
+            Action::SemiSyncSource { on: false, .. } if self.promotion.step == PromotionStep::SemiSync => {
+                self.step_after_lock()
+            }
             Action::SemiSyncSource { on: true, .. } | Action::LosslessSemiSync { .. } => {
                 let written = self.promotion.step == PromotionStep::SemiSyncAfterEpoch;
                 if !written && holds(Rule::EpochFirst) { PromotionStep::Epoch } else { PromotionStep::Unfence }
@@ -397,6 +403,10 @@ impl Machine {
     /// Returns the promotion step that follows taking the promotion lock.
     fn step_after_lock(&self) -> PromotionStep {
         match () {
+            // The option file may enable semi-sync on every server. The epoch row would wait for an ACK.
+            () if self.record.starts_alone && self.new_primary_probe().is_some_and(source_side_on) => {
+                PromotionStep::SemiSync
+            }
             // If semi-sync is on, an earlier attempt has written the row. Writing it again would wait for an ACK.
             () if self.keeps_semi_sync() && self.swaps_roles() => {
                 match self.new_primary_probe().is_some_and(source_side_on) {

@@ -14,12 +14,13 @@ use super::{
 use crate::{
     model::{
         action::{Action, ActionError},
+        durability::source_side_on,
         gtid::GtidSet,
         id::ServerAddr,
         membership::Membership,
         observation::{Channel, Observation, Receiver},
         pods::misses,
-        policy::Mode,
+        policy::ReadOnlyPrimary,
         snapshot::contact::no_connection,
         time::Mono,
     },
@@ -92,6 +93,7 @@ impl Machine {
             .old_covering_replicas()
             .is_some_and(|old| now.since_ms(old.at) <= PROBE_AGE_MAX_MS && self.has_known_transactions(old));
         let acks = u32::try_from(self.stopped_replicas().len()).is_ok_and(|stopped| stopped >= self.record.wait_count);
+        let acks = acks || self.record.starts_alone;
         let untouched = || self.chosen_servers_unwritten() && !self.epoch_write_is_waiting(now);
         self.forced.is_none() && back && acks && untouched() && self.old_must_be_reopened()
     }
@@ -148,7 +150,9 @@ impl Machine {
         // In a recovery that a user requested, start only the semi-sync replicas. The user may have stopped the others
         // on purpose.
         let acks = listed.unwrap_or(self.record.wait_count > 0 && probe.semi_sync.replica_enabled == Some(true));
-        let start = acks || self.record.cause.reason.is_empty();
+        let has_restarted = probe.channels.iter().any(|channel| channel.setup.awaits_first_connection);
+        let starts_all = has_restarted || self.policy.failover.read_only != ReadOnlyPrimary::AfterRestart;
+        let start = acks && !self.reopens_alone() || self.record.cause.reason.is_empty() && starts_all;
         let applier = (start && probe.channels.iter().any(idle)).then_some(Action::StartApplier);
         let receiver = probe.channels.iter().find_map(|channel| self.reconnect_action(addr, channel)).filter(|_| start);
         let due = match receiver {
@@ -202,6 +206,9 @@ impl Machine {
         let managed = self.policy.is_instance(&self.record.old_primary) && self.reopen.membership.is_some();
         if let Some(primary) = primary.filter(|_| managed) {
             lacking = lacking.of_source(&primary.identity.uuid);
+        }
+        if self.record.starts_alone {
+            lacking = lacking.subtract(&lacking.of_source(&probe.identity.uuid));
         }
         let objection = match *server == self.record.old_primary {
             true => (!probe.channels.is_empty()).then(|| "the primary has been reconfigured as a replica".to_owned()),
@@ -271,7 +278,8 @@ impl Machine {
         let dead = reopen.gone || silent || self.forced.as_ref().is_some_and(|forced| forced.dead);
         let died = dead && (self.forced.is_none() || self.record.cause.is_switchover());
         let late = gate.now.since_ms(self.clock.stage_since) >= REOPEN_MS;
-        let persists = self.record.cause.is_switchover() && self.policy.failover.read_only != Mode::Automatic;
+        let persists =
+            self.record.cause.is_switchover() && self.policy.failover.read_only != ReadOnlyPrimary::Automatic;
         let failed = died || late && (!persists || silent_for(REOPEN_MS));
         if late && !failed && self.reopen.abort_reason.is_none() {
             let (reason, old) = (self.record.message.clone(), &self.record.old_primary);
@@ -289,7 +297,10 @@ impl Machine {
     fn take_reopen_step(&mut self, reopen: &ReopenAttempt, lease_ms: u64, gate: Gate, effects: &mut Vec<Effect>) {
         let (old, mut step) = (self.record.old_primary.clone(), reopen.step);
         if let Some(probe) = reopen.probe.as_ref().filter(|_| step == ReopenStep::Epoch) {
-            if self.ack_wait.lacks_replicas(probe) {
+            // Clients are let in without the epoch row. Their commits wait until the protection has been lowered.
+            if self.record.starts_alone && source_side_on(probe) && (reopen.epoch_sent || self.ack_wait.has_lasted()) {
+                step = ReopenStep::Unfence;
+            } else if self.ack_wait.lacks_replicas(probe) {
                 return self.await_semi_sync_replicas(gate, (&old, probe), effects);
             }
             if self.ack_wait.take_stale_lock() {
@@ -323,7 +334,10 @@ impl Machine {
     ) {
         let membership =
             self.reopen.membership.is_some() && probe.is_some_and(|probe| probe.semi_sync.source.is_some());
-        let waits = self.record.wait_count > 0 || membership;
+        let waits = match self.reopens_alone() {
+            true => probe.is_some_and(source_side_on),
+            false => self.record.wait_count > 0 || membership,
+        };
         let Some(reopen) = &mut self.reopen.attempt else { return };
         reopen.step = match (action, error) {
             (Action::SetReadOnly, None) => ReopenStep::Claim,
@@ -350,9 +364,16 @@ impl Machine {
         }
     }
 
-    /// Returns the action that enables the source side of semi-sync on the primary.
+    /// Checks whether a read-only primary is made writable without semi-sync. A rollback keeps it, because the primary may
+    /// still be recorded as protected.
+    fn reopens_alone(&self) -> bool {
+        self.record.starts_alone && self.record.cause.reopens()
+    }
+
+    /// Returns the action that sets the source side of semi-sync on the primary.
     fn reopen_semi_sync_action(&self) -> Action {
         match &self.reopen.membership {
+            _ if self.reopens_alone() => Action::SemiSyncSource { on: false, wait_count: 0 },
             Some(membership) => Action::LosslessSemiSync { acks: membership.acks, on: true },
             // A primary that has restarted since has MySQL's default timeout, after which it commits without ACKs.
             None if self.policy.semi_sync.is_some() => {
@@ -407,7 +428,14 @@ mod tests {
         let cause =
             Cause { analysis: Code::NoWritablePrimary.name().to_owned(), server: addr("p"), reason: String::new() };
         let mut machine = Machine::new(&cluster.look(), &policy, cause, Epoch(7), "a", Mono(0));
-        let membership = Membership { source: addr("p"), acks: 1, ackers: [addr("r1")].into(), uuids: [].into() };
+        let membership = Membership {
+            source: addr("p"),
+            acks: 1,
+            ackers: [addr("r1")].into(),
+            uuids: [].into(),
+            persisted_read_only: Default::default(),
+            protection: None,
+        };
         machine.reopen.membership = Some(membership);
         let action = machine.next_restart_action(&addr("r1")).map(|(action, _)| action);
         assert_eq!(action, Some(Action::Repoint { source: addr("p"), semi_sync: Some(true) }));
@@ -448,6 +476,9 @@ mod tests {
             Machine::new(&snapshot, &policy, cause, Epoch(7), "a", Mono(0)).reopen_semi_sync_action()
         };
         assert_eq!(action(None), Action::SemiSyncSource { on: true, wait_count: 1 });
-        assert_eq!(action(Some(SemiSync { acks: 1, zones: 1 })), Action::LosslessSemiSync { acks: 1, on: true });
+        assert_eq!(
+            action(Some(SemiSync { acks: 1, zones: 1, lowers: false })),
+            Action::LosslessSemiSync { acks: 1, on: true }
+        );
     }
 }

@@ -14,7 +14,9 @@ use super::{
 };
 use crate::{
     failover::candidate::{Chosen, Decision, NoCandidate, SelectionInput, decide_acked},
-    model::{action::Action, gtid::GtidSet, id::ServerAddr, observation::Observation, policy::Mode, time::Mono},
+    model::{
+        action::Action, gtid::GtidSet, id::ServerAddr, observation::Observation, policy::ReadOnlyPrimary, time::Mono,
+    },
 };
 
 /// Interval at which candidate selection is retried while nothing changes, in milliseconds.
@@ -89,6 +91,7 @@ impl Machine {
             old_uuid: known_uuid.or(old.map(|probe| probe.identity.uuid.as_str())),
             old,
             old_set: self.old_set(),
+            required_set: self.record.required_set.as_ref(),
             replicas: &replicas,
             absent: &absent,
             rejected: &self.selection.rejected,
@@ -241,7 +244,7 @@ impl Machine {
         };
         let all = sets(Observation::total, false);
         let (missing, label) = match why {
-            NoCandidate::WouldLose(_) => {
+            NoCandidate::WouldLose(_) | NoCandidate::OldLoss(_) => {
                 (all.subtract(&sets(Observation::total, true)), "transactions missing on every promotable replica")
             }
             NoCandidate::NobodyEligible => (
@@ -349,7 +352,7 @@ impl Machine {
     fn will_be_reopened(&self, old: &Observation) -> bool {
         let waits = old.semi_sync.source.as_ref();
         let waits = waits.is_some_and(|source| source.enabled && source.wait_count >= self.record.wait_count);
-        self.policy.failover.read_only == Mode::Automatic && (waits || self.policy.semi_sync.is_some())
+        self.policy.failover.read_only != ReadOnlyPrimary::DetectOnly && (waits || self.policy.semi_sync.is_some())
     }
 }
 

@@ -36,6 +36,9 @@ impl Machine {
 
     /// Repoints the replicas whose ACKs the new primary will need, as soon as they have applied their relay logs.
     pub(super) fn repoint_semi_sync_replicas(&mut self, gate: Gate, effects: &mut Vec<Effect>) {
+        if self.record.starts_alone {
+            return;
+        }
         for addr in self.semi_sync_replicas() {
             self.repoint_replica(&addr, gate, effects);
         }
@@ -93,6 +96,9 @@ impl Machine {
 
     /// Returns the number of ACKs that a commit on the new primary waits for.
     fn required_acks(&self) -> u32 {
+        if self.record.starts_alone {
+            return 0;
+        }
         self.semi_sync_spec().map_or(self.record.wait_count, |spec| spec.acks)
     }
 
@@ -121,6 +127,7 @@ impl Machine {
         let old = alive.and_then(|forced| forced.before.as_ref()).map(|probe| (&self.record.old_primary, probe));
         let new = self.record.new_primary.as_ref().zip(self.new_primary_probe());
         let alone = self.record.cause.is_switchover() && self.members.len() == 1 && self.record.wait_count > 0;
+        let alone = alone && !self.record.starts_alone;
         alone && old.zip(new).is_some_and(|(old, new)| selection::can_swap(old, new, &self.policy))
     }
 

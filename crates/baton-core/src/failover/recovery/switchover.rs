@@ -123,7 +123,10 @@ impl Machine {
             Some((addr.clone(), preparation(probe, set)))
         });
         let (ready, due): (Vec<_>, Vec<_>) = usable.partition(|(_, action)| action.is_none());
-        if due.is_empty() || u32::try_from(ready.len()).is_ok_and(|ready| ready >= self.record.wait_count) {
+        if self.record.starts_alone
+            || due.is_empty()
+            || u32::try_from(ready.len()).is_ok_and(|ready| ready >= self.record.wait_count)
+        {
             return true;
         }
         for (addr, action) in due.into_iter().filter_map(|(addr, action)| Some((addr, action?))) {
@@ -264,7 +267,7 @@ impl Machine {
         let zoned = self.policy.semi_sync.is_some_and(|spec| spec.zones > 1);
         let live = runs && replica.identity.version.can_repoint_receiver_alone() && member.failures == 0;
         let has = source.total();
-        let can = acks && live && !zoned && cannot_follow(replica, source, &has).is_none();
+        let can = acks && live && !zoned && !self.record.starts_alone && cannot_follow(replica, source, &has).is_none();
         can.then(|| Action::Join { source: next.clone(), has })
     }
 

@@ -222,7 +222,7 @@ fn replica_excluded_from_semi_sync_does_not_count_for_the_target() {
     let mut cluster = with_semi_sync();
     let snapshot = cluster.look();
     let mut kept = policy();
-    kept.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+    kept.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false });
     let objections = |kept: &Policy| check(Some(&addr("r1")), &snapshot, kept).unwrap().objections();
     assert_eq!(objections(&kept), "");
     kept.servers.entry(addr("r2")).or_default().promotion = Some(PromotionRule::MustNot);
@@ -239,7 +239,7 @@ fn target_without_enough_semi_sync_replicas_is_refused() {
         "too few replicas could send semi-sync ACKs to r1:3306 (required: 1, available: 0)"
     );
     let mut kept = policy();
-    kept.semi_sync = Some(SemiSync { acks: 2, zones: 1 });
+    kept.semi_sync = Some(SemiSync { acks: 2, zones: 1, lowers: false });
     let objections = check(None, &cluster.look(), &kept).unwrap().objections();
     assert_eq!(objections, "too few replicas could send semi-sync ACKs to r1:3306 (required: 2, available: 0)");
 }

@@ -227,7 +227,8 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
     let lost = record.left().chain([&record.old_primary]).collect::<BTreeSet<_>>();
     let open = |addr: &&ServerAddr| {
         let seen = snapshot.servers.get(*addr).and_then(|state| state.answering());
-        let exempt = policy.maintenance.contains(*addr) || snapshot.primary.as_ref() == Some(*addr);
+        let is_replica = snapshot.primary.as_ref().is_some_and(|primary| snapshot.leads_to(addr, primary));
+        let exempt = policy.maintenance.contains(*addr) && is_replica || snapshot.primary.as_ref() == Some(*addr);
         let lost = |seen: &Observation| !seen.channels.is_empty() || record.missed_by(seen);
         !exempt && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
     };

@@ -10,6 +10,7 @@ use crate::{
         membership::Membership,
         pods,
         policy::Policy,
+        protection::Protection,
         snapshot::{ServerState, Snapshot},
     },
 };
@@ -18,7 +19,7 @@ use crate::{
 /// already names this primary, or if the latest failover, `last`, did not promote it with semi-sync.
 #[must_use]
 pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Option<Membership> {
-    let (spec, primary) = (policy.semi_sync?, snapshot.primary.as_ref()?);
+    let (spec, primary) = (policy.semi_sync.filter(|spec| !spec.lowers && !policy.paused)?, snapshot.primary.as_ref()?);
     let known = snapshot.ledger.newest().filter(|known| known.source != *primary)?;
     let made = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(primary);
     let last = last.filter(made).filter(|last| last.wait_count > 0)?;
@@ -36,7 +37,9 @@ pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>)
     let uuids = ackers.iter().chain([primary]).filter_map(uuid).collect();
     // The commits that this primary has confirmed waited for at most `last.wait_count` ACKs, so do not persist a higher
     // count.
-    Some(Membership { source: primary.clone(), acks: spec.acks.min(last.wait_count), uuids, ackers })
+    let protection = known.protection.clone().map(|protection| Protection { protected: false, ..protection });
+    let (source, acks) = (primary.clone(), spec.acks.min(last.wait_count));
+    Some(Membership { source, acks, uuids, ackers, protection, ..known.clone() })
 }
 
 #[cfg(test)]
@@ -59,11 +62,17 @@ mod tests {
         cluster.add("copy").observation.identity.uuid = uuid(3);
         let pod = |name: &str| (addr(name), ServerFacts { pod: true, ..ServerFacts::default() });
         let servers = ["p", "r1", "r2"].map(pod).into();
-        let policy = Policy { servers, semi_sync: Some(SemiSync { acks: 2, zones: 1 }), ..policy() };
+        let policy = Policy { servers, semi_sync: Some(SemiSync { acks: 2, zones: 1, lowers: false }), ..policy() };
         let mut last = recovery(7, "a", &addr("old"));
         (last.phase, last.new_primary, last.wait_count) = (Phase::Succeeded, Some(addr("p")), 1);
-        let written =
-            |source: &str| Membership { source: addr(source), acks: 2, ackers: [addr("p")].into(), uuids: [].into() };
+        let written = |source: &str| Membership {
+            source: addr(source),
+            acks: 2,
+            ackers: [addr("p")].into(),
+            uuids: [].into(),
+            persisted_read_only: Default::default(),
+            protection: None,
+        };
         let mut found = |source: &str, last: &Recovery| {
             let mut snapshot = cluster.look();
             snapshot.ledger.read = Some(written(source));

@@ -9,7 +9,12 @@ use super::{
     admission::{commits_wait, enough_connected},
 };
 use crate::model::{
-    action::Action, id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot, version::Flavor,
+    action::Action,
+    id::ServerAddr,
+    observation::Observation,
+    policy::Policy,
+    snapshot::{ServerState, Snapshot},
+    version::Flavor,
 };
 
 /// Returns an action that makes an empty commit on the primary, if one is needed.
@@ -20,7 +25,10 @@ pub(super) fn due(
     primary: &Observation,
 ) -> Option<PlannedAction> {
     let logs = primary.identity.version.flavor == Flavor::MySql;
+    // The commit would occupy the primary while semi-sync has to be turned off.
+    let responds = |(_, state): &(_, &ServerState)| state.answering().is_some_and(|seen| seen.semi_sync.replica_active);
     let due = logs
+        && (!policy.may_run_alone() || snapshot.replicas_of(addr).iter().any(responds))
         && commits_wait(snapshot, addr, primary)
         && enough_connected(primary)
         && policy.exclusion_reason(addr).is_none();

@@ -14,7 +14,7 @@ use crate::{
         durability::Durability,
         id::ServerAddr,
         observation::{Channel, Observation, Receiver, SemiSyncSource},
-        policy::{Mode, Policy},
+        policy::{Policy, ReadOnlyPrimary},
         snapshot::{ServerState, Snapshot},
         topology::Topology,
     },
@@ -22,7 +22,7 @@ use crate::{
 
 /// Refusal message for changes to semi-sync that Baton manages.
 const MANAGED_SEMI_SYNC: &str =
-    "Baton manages semi-sync in this cluster (durability.mode is SemiSync); change spec.durability instead";
+    "Baton manages semi-sync in this cluster (durability.mode is Auto or SemiSync); change spec.durability instead";
 /// The reason attached to every action of a `MysqlOperation`.
 const REQUESTED: &str = "a user requested the change";
 
@@ -189,7 +189,7 @@ impl<'a> Context<'a> {
             () if addr == self.primary.0 && self.last.filter(promoted).is_some_and(since) => {
                 refuse("the server was promoted to primary after the operation was requested")
             }
-            () if addr == self.primary.0 && self.policy.failover.read_only != Mode::DetectOnly => {
+            () if addr == self.primary.0 && self.policy.failover.read_only == ReadOnlyPrimary::Automatic => {
                 refuse("Baton would make the primary writable again, because failover.readOnlyPrimary is Automatic")
             }
             () => act(addr, Action::SetReadOnly),

@@ -6,10 +6,11 @@ mod reset;
 mod unseen;
 
 use super::*;
+use crate::model::policy::ReadOnlyPrimary;
 use crate::{
     model::{
         observation::{FailureKind, Receiver, ThreadError},
-        policy::{Mode, SemiSync},
+        policy::SemiSync,
     },
     testing::{
         record::recovery,
@@ -157,7 +158,7 @@ fn semi_sync_replica_that_commits_depend_on_is_not_stopped_or_moved() {
 fn relocate_disables_replica_acks_under_managed_semi_sync() {
     let mut cluster = Cluster::primary_and_replicas(2);
     let snapshot = cluster.look();
-    let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy() };
+    let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1, lowers: false }), ..policy() };
     let mut progress = progress("r1", Task::Relocate(Some(addr("r2"))));
     let due = progress.pass(&snapshot, &Topology::of(&snapshot), &kept, None);
     assert_eq!(due[0].action, Action::Repoint { source: addr("r2"), semi_sync: Some(false) });
@@ -183,7 +184,7 @@ fn thread_and_read_only_operations_reach_their_goal_or_are_refused() {
     assert!(run_to_end(&mut cluster, &spec, "r1", Task::StopReplica).1.contains("under maintenance first"));
     spec.maintenance.insert(addr("r1"));
     assert_eq!(run_to_end(&mut cluster, &spec, "r1", Task::StopReplica).0, Phase::Succeeded);
-    spec.failover.read_only = Mode::Automatic;
+    spec.failover.read_only = ReadOnlyPrimary::Automatic;
     assert!(run_to_end(&mut cluster, &spec, "p", Task::SetReadOnly).1.contains("failover.readOnlyPrimary"));
     cluster.server("r2").observation.settings.offline_mode = true;
     assert_eq!(refused(&mut cluster, "r2", Task::SetReadOnly), "r2:3306 is fenced (offline_mode=ON)");

@@ -197,7 +197,7 @@ fn two_servers_with_one_id_do_not_replicate_from_each_other() {
 
 #[test]
 fn relocation_disables_replica_acks_under_managed_semi_sync() {
-    let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy() };
+    let kept = Policy { semi_sync: Some(SemiSync { acks: 1, zones: 1, lowers: false }), ..policy() };
     let plan = planned(&mut chain(&["s"]), &kept, &Tried::default());
     assert_eq!(plan.due[0].1, Action::Repoint { source: addr("s"), semi_sync: Some(false) });
 }

@@ -43,6 +43,17 @@ impl<'a> Context<'a> {
         self.snapshot.ledger.newest().filter(|known| known.source == *self.primary)
     }
 
+    /// Checks whether a user has stopped all changes to semi-sync, apart from lowering it.
+    pub(super) fn is_suspended(&self) -> bool {
+        self.policy.paused || self.policy.maintenance.contains(self.primary)
+    }
+
+    /// Returns the time for which commits have waited for ACKs while none completed, in milliseconds.
+    pub(super) fn stuck_ms(&self) -> u64 {
+        let since = self.snapshot.servers.get(self.primary).and_then(|state| state.stuck_since);
+        since.map_or(0, |since| self.seen.at.since_ms(since))
+    }
+
     /// Returns the primary's direct replicas that respond.
     pub(super) fn answering(&self) -> impl Iterator<Item = (&'a ServerAddr, &'a Observation)> {
         self.replicas().filter_map(|(addr, state)| Some((addr, state.answering()?)))
@@ -64,7 +75,8 @@ impl<'a> Context<'a> {
         seen.semi_sync.replica_active && self.receives(seen)
     }
 
-    fn receives(&self, seen: &Observation) -> bool {
+    /// Checks whether a replica's receiver is connected to the primary.
+    pub(super) fn receives(&self, seen: &Observation) -> bool {
         let mut channels = seen.channels.iter();
         channels.any(|channel| {
             channel.receiver == Receiver::Running && self.snapshot.source_of(channel) == Some(self.primary)
@@ -92,6 +104,9 @@ impl<'a> Context<'a> {
     /// Selects the semi-sync replicas. Current and persisted ones are kept, even while briefly unreachable, unless
     /// commits would block.
     pub(super) fn choice(&self) -> Choice {
+        if let Some(other) = self.writable_co_primary().filter(|_| self.policy.auto) {
+            return Choice { ackers: BTreeSet::new(), unmet: Some(Unmet::CoPrimary(other.clone())) };
+        }
         let kept: BTreeSet<_> = match self.recorded() {
             Some(known) => known.ackers.clone(),
             None => {
@@ -102,7 +117,11 @@ impl<'a> Context<'a> {
         let here = |state: &ServerState| state.answering().is_some_and(|seen| self.receives(seen));
         let soon = |addr: &ServerAddr, state: &ServerState| {
             let away_ms = state.failing_since.map_or(0, |since| self.snapshot.at.since_ms(since));
-            kept.contains(addr) && away_ms < UNREACHABLE_MS
+            // If writes go on without a member, one that is down or was stopped need not be waited for.
+            let stopped = |seen: &Observation| seen.channels.iter().all(|it| it.receiver == Receiver::Stopped);
+            let is_restarting = self.snapshot.ledger.may_begin(addr, state.last.as_ref().map(Observation::began));
+            let is_gone = state.refuses_connections() || state.answering().is_some_and(stopped) && !is_restarting;
+            kept.contains(addr) && away_ms < UNREACHABLE_MS && !(self.spec.lowers && is_gone)
         };
         let present = self.choose(&kept, |addr, state| here(state) || soon(addr, state));
         let serve = present.ackers.iter().filter(|addr| self.snapshot.servers.get(*addr).is_some_and(here)).count();
@@ -113,6 +132,13 @@ impl<'a> Context<'a> {
         let both: BTreeSet<_> = present.ackers.union(&now.ackers).cloned().collect();
         let ackers = if self.covered(&both) { both } else { now.ackers };
         Choice { ackers, unmet: now.unmet }
+    }
+
+    /// Returns a writable server from which the primary replicates. No ACK protects its commits.
+    fn writable_co_primary(&self) -> Option<&'a ServerAddr> {
+        let running = self.seen.channels.iter().filter(|channel| channel.receiver != Receiver::Stopped);
+        let mut sources = running.filter_map(|channel| self.snapshot.source_of(channel));
+        sources.find(|addr| self.snapshot.last(addr).is_some_and(|seen| seen.settings.writable()))
     }
 
     fn choose(&self, kept: &BTreeSet<ServerAddr>, who: impl Fn(&ServerAddr, &ServerState) -> bool) -> Choice {

@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 
 use super::{
+    auto,
     context::Context,
+    release, restart,
     selection::{Unmet, choose, exclusion},
 };
 use crate::{
@@ -19,7 +21,7 @@ use crate::{
         membership::Membership,
         observation::{Observation, Receiver, SemiSyncSource},
         pods,
-        policy::{Mode, Policy},
+        policy::{Policy, ReadOnlyPrimary},
         snapshot::{Reach, ServerState, Snapshot},
         version::Flavor,
     },
@@ -36,36 +38,55 @@ const FIRST_PROBES_MS: u64 = 2000;
 pub struct Plan {
     /// Semi-sync membership to persist in place of the current one.
     pub record: Option<Membership>,
+    /// Whether to remove the persisted membership.
+    pub erases: bool,
     /// Actions to run, at most one per server.
     pub duties: Vec<PlannedAction>,
 }
 
-/// Computes the semi-sync plan. It is empty if Baton does not manage semi-sync, and has no actions while the primary is
-/// not writable.
+/// Computes the semi-sync plan. It has no actions while the primary is not writable. During a pause or the primary's
+/// maintenance it only lowers the protection.
 #[must_use]
 pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
+    if let Some(known) = snapshot.ledger.newest().filter(|_| policy.semi_sync.is_none()) {
+        return release::plan(snapshot, policy, known);
+    }
     let Some(cx) = Context::of(snapshot, policy).filter(|_| !is_starting(snapshot)) else { return Plan::default() };
     if !cx.seen.settings.writable() {
-        return Plan { record: substitutes(&cx).or_else(|| first_membership(&cx)), duties: Vec::new() };
+        let needs_members = !policy.paused && !cx.spec.lowers;
+        let record = needs_members.then(|| substitutes(&cx).or_else(|| first_membership(&cx))).flatten();
+        return Plan { record, ..Plan::default() };
     }
     let choice = cx.choice();
-    if policy.maintenance.contains(cx.primary) || choice.unmet.as_ref().is_some_and(Unmet::hopeless) {
-        return Plan::default();
-    }
     let (wanted, to_write) = (&choice.ackers, record(&cx, &choice.ackers));
+    if let Some(lowering) = auto::lowering(&cx, wanted, &to_write) {
+        return lowering;
+    }
+    let is_hopeless = choice.unmet.as_ref().is_some_and(Unmet::hopeless);
+    if cx.is_suspended() || is_hopeless {
+        let claims = |known: &&Membership| known.protection.as_ref().is_some_and(|it| it.protected);
+        let outdated = cx.recorded().filter(claims).filter(|_| is_hopeless || snapshot.protects(cx.primary).is_none());
+        return Plan { record: outdated.map(|known| auto::alone(known, &to_write)), ..Plan::default() };
+    }
     let written = cx.recorded().filter(|known| **known == to_write);
-    let allowed = |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none();
+    // A member under maintenance may be turned off at any moment, and would then block failovers.
+    let allowed = |planned: &PlannedAction| {
+        let leaves = cx.spec.lowers && planned.action == Action::Acknowledge { on: false };
+        policy.exclusion_reason(&planned.server).is_none() || leaves && !policy.rebuilding.contains(&planned.server)
+    };
     let replicas = cx.answering().filter_map(|(addr, seen)| replica(&cx, wanted, addr, seen));
     let mut duties: Vec<_> = replicas.chain(source(&cx, wanted)).filter(allowed).collect();
     let persisted = written.is_some() && snapshot.ledger.certain() || !holds(Rule::RecordedFirst);
     let begins = |planned: &PlannedAction| {
+        // The first membership saves the settings as they are found.
         matches!(planned.action, Action::Acknowledge { on: true } | Action::LosslessSemiSync { .. })
+            || policy.auto && snapshot.protection().is_none()
     };
     let waits = !persisted && duties.iter().any(begins);
     if !persisted {
         duties.retain(|planned| !begins(planned));
     }
-    Plan { record: (waits || written.is_none()).then_some(to_write), duties }
+    Plan { record: (waits || written.is_none()).then_some(to_write), duties, erases: false }
 }
 
 /// Checks whether the first probes are still pending. Planning now could replace a semi-sync replica that responds a
@@ -81,7 +102,8 @@ fn is_starting(snapshot: &Snapshot) -> bool {
 /// No member is removed: only the primary's next commits show which replicas have everything that the old members
 /// acknowledged.
 fn substitutes(cx: &Context<'_>) -> Option<Membership> {
-    let opens = cx.policy.failover.read_only == Mode::Automatic && !cx.policy.maintenance.contains(cx.primary);
+    let opens =
+        cx.policy.failover.read_only != ReadOnlyPrimary::DetectOnly && !cx.policy.maintenance.contains(cx.primary);
     let known = cx.recorded().filter(|_| opens)?;
     // Every persisted semi-sync replica must be reachable. Otherwise a substitute would be assumed to have commits that
     // only the unreachable replica acknowledged. That does not matter if the primary itself is proven to have them.
@@ -131,6 +153,9 @@ fn first_membership(cx: &Context<'_>) -> Option<Membership> {
 fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
     let known = cx.recorded();
     let may_still = |addr: &&ServerAddr| {
+        if cx.spec.lowers {
+            return *addr != cx.primary && !auto::may_leave(cx, addr, wanted);
+        }
         let Some(state) = cx.snapshot.servers.get(*addr) else { return false };
         let semi_sync = state.answering().map(|seen| &seen.semi_sync);
         let begins = cx.snapshot.ledger.may_begin(addr, state.last.as_ref().map(Observation::began));
@@ -145,7 +170,9 @@ fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
     // A semi-sync replica attached by a failover may become unreachable before the new primary has a persisted
     // membership.
     let away = cx.unreachable_semi_sync_replicas().filter(|_| known.is_none());
-    let before = known.iter().flat_map(|known| &known.ackers).chain(away).filter(may_still);
+    // The proof of `Auto` covers every replica that sends ACKs, selected or not.
+    let strays = cx.strays(wanted).into_iter().map(|(addr, _)| addr).filter(|_| cx.policy.auto);
+    let before = known.iter().flat_map(|known| &known.ackers).chain(away).chain(strays).filter(may_still);
     let ackers: BTreeSet<_> = wanted.iter().chain(before).cloned().collect();
     let uuid = |addr: &ServerAddr| {
         let here = wanted.contains(addr) || addr == cx.primary;
@@ -155,6 +182,8 @@ fn record(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Membership {
         source: cx.primary.clone(),
         acks: acks(cx, known),
         uuids: ackers.iter().chain([cx.primary]).filter_map(uuid).collect(),
+        protection: auto::protection(cx, &ackers),
+        persisted_read_only: restart::listed(cx.snapshot, cx.policy),
         ackers,
     }
 }
@@ -202,11 +231,12 @@ fn replica(
         };
     }
     let source = cx.seen.semi_sync.source.as_ref()?;
-    let stuck = cx.snapshot.servers.get(cx.primary).and_then(|state| state.stuck_since);
-    let stuck = stuck.is_some_and(|since| cx.seen.at.since_ms(since) >= STUCK_MS);
+    let stuck = cx.stuck_ms() >= STUCK_MS;
     let receives = cx.acknowledges(seen);
     match enabled {
         None => load(addr),
+        // Writes go on without a replica whose receiver does not run, so it is never started.
+        Some(_) if cx.spec.lowers && !runs(seen) => None,
         Some(false) => planned(Action::Acknowledge { on: true }, "the replica is selected as a semi-sync replica"),
         Some(true) if receives && stuck && source.clients < source.wait_count => planned(
             Action::Acknowledge { on: true },
@@ -241,7 +271,7 @@ fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<PlannedActi
     let planned = |action, reason| Some(PlannedAction { server: cx.primary.clone(), action, reason });
     let Some(found) = &semi_sync.source else { return load(cx.primary) };
     let acks = cx.spec.acks;
-    let ready = cx.enough(cx.attached(wanted));
+    let ready = if cx.spec.lowers { auto::can_raise(cx, wanted) } else { cx.enough(cx.attached(wanted)) };
     let shows_late = found.after_sync || !cx.seen.identity.version.has_semi_sync_wait_point();
     let lasts = shows_late && found.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS;
     let waits = found.enabled && found.wait_count == acks && found.wait_no_replica;
@@ -253,7 +283,7 @@ fn source(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Option<PlannedActi
         ),
         // Fix the timeout and the wait point even with too few replicas connected, because they let commits through
         // without an ACK.
-        (false, false) if found.enabled && !lasts => planned(
+        (false, false) if found.enabled && !lasts && !cx.spec.lowers => planned(
             Action::LosslessSemiSync { acks, on: false },
             "the primary's semi-sync timeout or wait point lets commits through without an ACK",
         ),

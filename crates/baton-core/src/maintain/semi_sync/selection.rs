@@ -8,7 +8,7 @@ use crate::{
     model::{
         id::ServerAddr,
         observation::{GtidMode, Observation},
-        policy::{Policy, PromotionRule, SemiSync},
+        policy::{Policy, PromotionRule, SemiSync, ServerFacts},
         snapshot::{ServerState, Snapshot},
     },
     report::reason::Reason,
@@ -30,6 +30,9 @@ pub enum Unmet {
          queries.zone"
     )]
     ZoneUnknown(ServerAddr),
+    /// A co-primary confirms commits too.
+    #[error("the co-primary {0} is writable, and semi-sync cannot protect its commits; make it read-only")]
+    CoPrimary(ServerAddr),
     /// Too few replicas can send ACKs.
     #[error("too few replicas can send semi-sync ACKs (required: {acks}, eligible: {can})")]
     TooFew {
@@ -58,6 +61,7 @@ impl Unmet {
         match self {
             Self::OneAckOnly(_) => "OneAckOnly",
             Self::ZoneUnknown(_) => "ZoneUnknown",
+            Self::CoPrimary(_) => Reason::Asynchronous.name(),
             Self::TooFew { .. } => Reason::TooFewAckers.name(),
             Self::TooFewZones { .. } => "TooFewZones",
         }
@@ -66,7 +70,7 @@ impl Unmet {
     /// Checks whether the problem is with the primary, so that more or different replicas would not help.
     #[must_use]
     pub fn hopeless(&self) -> bool {
-        matches!(self, Self::OneAckOnly(_) | Self::ZoneUnknown(_))
+        matches!(self, Self::OneAckOnly(_) | Self::ZoneUnknown(_) | Self::CoPrimary(_))
     }
 }
 
@@ -81,7 +85,7 @@ pub struct Choice {
 
 /// Returns why a replica must not be a semi-sync replica, or `None` if it may be one.
 ///
-/// An ACK is worthless if the replica cannot be promoted or may lose the transaction.
+/// An ACK is worthless if the replica cannot be promoted.
 #[must_use]
 pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Option<&'static str> {
     let channel = seen.channels.first();
@@ -90,9 +94,6 @@ pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Opti
         () if seen.facts.semi_sync_priority == Some(0) => Some("queries.semiSyncPriority returns 0"),
         () if !seen.settings.log_bin || !seen.settings.log_replica_updates => {
             Some("log_bin or log_replica_updates is disabled")
-        }
-        () if seen.settings.relay_log_recovery => {
-            Some("relay_log_recovery=ON would discard ACKed transactions after a crash")
         }
         () if seen.settings.gtid_mode != GtidMode::On || channel.is_some_and(|channel| !channel.auto_position) => {
             Some("replication does not use GTID auto-positioning")
@@ -140,15 +141,16 @@ pub fn choose(
     if spec.acks > 1 && !seen.identity.version.has_semi_sync_count() {
         return none(Unmet::OneAckOnly(source.clone()));
     }
-    let own = candidate::facts_of(source, Some(seen), policy).zone;
+    let ServerFacts { zone: own, region, .. } = candidate::facts_of(source, Some(seen), policy);
     if spec.zones > 1 && own.is_none() {
         return none(Unmet::ZoneUnknown(source.clone()));
     }
     let zoned = spec.zones > 1;
     let fit = replicas.iter().filter(|(addr, seen)| exclusion(addr, seen, policy).is_none());
     let placed = fit.filter_map(|(addr, seen)| {
-        let zone = candidate::facts_of(addr, Some(seen), policy).zone;
-        (!zoned || zone.is_some()).then(|| Eligible { addr, rank: rank(addr, seen, kept, policy), zone })
+        let ServerFacts { zone, region: theirs, .. } = candidate::facts_of(addr, Some(seen), policy);
+        let rank = rank((addr, seen), spec.lowers && theirs != region, kept, policy);
+        (!zoned || zone.is_some()).then_some(Eligible { addr, rank, zone })
     });
     let mut eligible: Vec<_> = placed.collect();
     eligible.sort_by(|left, right| left.rank.cmp(&right.rank));
@@ -200,12 +202,19 @@ struct Eligible<'a> {
     zone: Option<String>,
 }
 
-/// Sort key, best first: priority (inverted), promotion rule, already a semi-sync replica, address.
-type Rank<'a> = (u32, PromotionRule, bool, &'a ServerAddr);
+/// Sort key, best first: priority (inverted), promotion rule, the primary's region, a relay log that survives a restart,
+/// already a semi-sync replica, address.
+type Rank<'a> = (u32, PromotionRule, bool, bool, bool, &'a ServerAddr);
 
-fn rank<'a>(addr: &'a ServerAddr, seen: &Observation, kept: &BTreeSet<ServerAddr>, policy: &Policy) -> Rank<'a> {
-    let priority = seen.facts.semi_sync_priority.unwrap_or(PRIORITY);
-    (u32::MAX - priority, candidate::rule_of(addr, seen, policy), !kept.contains(addr), addr)
+fn rank<'a>(
+    (addr, seen): (&'a ServerAddr, &Observation),
+    is_distant: bool,
+    kept: &BTreeSet<ServerAddr>,
+    policy: &Policy,
+) -> Rank<'a> {
+    let priority = u32::MAX - seen.facts.semi_sync_priority.unwrap_or(PRIORITY);
+    let rule = candidate::rule_of(addr, seen, policy);
+    (priority, rule, is_distant, seen.settings.relay_log_recovery, !kept.contains(addr), addr)
 }
 
 /// Sorts the replicas round-robin by zone, with the primary's zone last. Greedy selection in this order then yields the

@@ -2,10 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::{context::Context, selection::Choice};
+use super::{
+    context::Context,
+    selection::{Choice, exclusion},
+};
 use crate::{
     failover::candidate::lacks_logs,
-    model::{durability::Durability, id::ServerAddr, observation::SemiSyncSource, policy::Policy, snapshot::Snapshot},
+    model::{
+        durability::Durability,
+        id::ServerAddr,
+        observation::{Observation, SemiSyncSource},
+        policy::Policy,
+        snapshot::Snapshot,
+    },
     report::{reason::Reason, receiver_errors, status::ConditionValue},
     wording::counted,
 };
@@ -22,11 +31,16 @@ pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<ConditionValue> {
     let violation = hopeless(&choice)
         .or_else(|| purged(&cx))
         .or_else(|| plugins(&cx, &choice.ackers))
+        .or_else(|| unable(&cx, &choice))
         .or_else(|| settings(&cx))
         .or_else(|| too_few(&cx, &choice))
-        .or_else(|| strays(&cx, &choice.ackers));
+        .or_else(|| strays(&cx, &choice.ackers))
+        .or_else(|| alone(&cx));
     Some(violation.map_or_else(|| holds(&cx), not))
 }
+
+/// Number of replicas for which a message says why they send no ACKs.
+const OBSTACLES_MAX: usize = 3;
 
 type Violation = Option<(&'static str, String)>;
 
@@ -61,6 +75,37 @@ fn plugins(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> Violation {
     })
 }
 
+/// Reports why no replica can begin to send ACKs to a primary that is alone.
+fn unable(cx: &Context<'_>, choice: &Choice) -> Violation {
+    if !cx.spec.lowers || cx.snapshot.protects(cx.primary).is_some() {
+        return None;
+    }
+    let source = cx.seen.semi_sync.source.as_ref().filter(|source| source.clients > 0);
+    if cx.attached(&choice.ackers) > 0 {
+        let is_known = cx.snapshot.lists_only(source, |addr| cx.is_direct(addr));
+        let message = "a client that Baton does not know, such as a binlog reader, sends semi-sync ACKs; turn that off, \
+            or add the server to spec.servers";
+        return (!is_known).then(|| ("StrayAcker", message.to_owned()));
+    }
+    let obstacle = |(addr, seen): (&ServerAddr, &Observation)| {
+        let stopped = (!cx.receives(seen)).then_some("the receiver thread is not connected");
+        let excluded = cx.policy.exclusion_reason(addr).or_else(|| exclusion(addr, seen, cx.policy));
+        let obstacle = excluded.or(stopped).or(seen.setup.restart_risk.as_deref())?;
+        Some(format!("; {addr}: {obstacle}"))
+    };
+    let obstacles: String = cx.answering().filter_map(obstacle).take(OBSTACLES_MAX).collect();
+    let message = format!("no replica sends semi-sync ACKs to the primary {}{obstacles}", cx.primary);
+    Some((Reason::TooFewAckers.name(), message))
+}
+
+/// Reports a primary whose earlier commits are not yet proven to be on a semi-sync replica.
+fn alone(cx: &Context<'_>) -> Violation {
+    (cx.policy.auto && cx.snapshot.protects(cx.primary).is_none()).then(|| {
+        let message = "no semi-sync replica is known yet to have the commits that the primary confirmed without an ACK";
+        ("CatchingUp", message.to_owned())
+    })
+}
+
 /// Checks the primary's semi-sync settings. Those that let commits through without an ACK are reported first.
 fn settings(cx: &Context<'_>) -> Violation {
     let found = cx.seen.semi_sync.source.as_ref()?;
@@ -75,6 +120,7 @@ fn settings(cx: &Context<'_>) -> Violation {
                  {attached})"
             ),
         )),
+        () if !found.enabled && cx.spec.lowers && !cx.is_suspended() => alone(cx),
         () if !found.enabled => Some(("SwitchedOff", format!("semi-sync is disabled on the primary {primary}"))),
         () if *timeout_ms < SemiSyncSource::TIMEOUT_LOSSLESS_MS => Some((
             "Timeout",

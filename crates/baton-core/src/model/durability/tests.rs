@@ -128,7 +128,14 @@ fn wait_count_of_a_read_only_primary_comes_from_the_persisted_membership() {
     let primary = &mut cluster.server("p").observation;
     (primary.settings.read_only, primary.semi_sync.source) = (true, None);
     let ackers = ["r1", "r2"].map(addr).into();
-    cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    cluster.snapshot.ledger.read = Some(Membership {
+        source: addr("p"),
+        acks: 1,
+        ackers,
+        uuids: [].into(),
+        persisted_read_only: Default::default(),
+        protection: None,
+    });
     let found = Durability::found(&cluster.look(), &addr("p"));
     assert_eq!((found.wait_count, found.lossless, found.fence_needs()), (1, false, 2));
 }
@@ -138,7 +145,14 @@ fn persisted() -> Cluster {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.semi_sync(1);
     let ackers = ["r1", "r2"].map(addr).into();
-    cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids: [].into() });
+    cluster.snapshot.ledger.read = Some(Membership {
+        source: addr("p"),
+        acks: 1,
+        ackers,
+        uuids: [].into(),
+        persisted_read_only: Default::default(),
+        protection: None,
+    });
     cluster
 }
 

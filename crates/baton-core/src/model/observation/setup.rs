@@ -94,6 +94,40 @@ pub struct Setup {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_schemas: Vec<super::SchemaGrant>,
+    /// Whether a crash of the host can take transactions from the server, because `sync_binlog`,
+    /// `innodb_flush_log_at_trx_commit` or `sync_relay_log` is not 1.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub loses_writes_with_host: bool,
+    /// Whether the server has written no transaction to its binary log since it started.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_unwritten: bool,
+    /// Whether the server is not known to restart read-only, and would if `super_read_only` were persisted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub may_persist_read_only: bool,
+    /// The accounts that can write in spite of `read_only`, on a server without `super_read_only`.
+    #[serde(skip_serializing_if = "Administrators::is_empty")]
+    pub administrators: Administrators,
+}
+
+/// The accounts that `read_only` does not stop, apart from Baton's and the local ones of the installation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Administrators {
+    /// The accounts, as a `REVOKE` statement must name them.
+    Listed(Vec<String>),
+    /// Baton may not read the grant tables.
+    Unreadable,
+}
+
+impl Default for Administrators {
+    fn default() -> Self {
+        Self::Listed(Vec::new())
+    }
+}
+
+impl Administrators {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Baton's use of `sync_binlog` to speed up a replica that applies a backlog (design.md, "Failing over", 13).
@@ -133,6 +167,9 @@ pub struct ChannelSetup {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub uses_replication_address: bool,
+    /// Whether the channel was in use before the server started, and has not connected since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_first_connection: bool,
     /// Filters of this channel.
     pub filters: Filters,
 }

@@ -40,9 +40,20 @@ pub struct LostTransactions {
     pub was: Option<String>,
 }
 
-/// Returns whether the server may have lost transactions between the probes `before` and `now`. `returned` means that
-/// the probes in between found no sign of life.
-fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool {
+/// The evidence of the failed probes between two successful ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// Every probe found a sign of life.
+    None,
+    /// The host kept refusing connections, so it has not lost what the process had written.
+    Process,
+    /// The host was silent, and may have lost power.
+    Host,
+}
+
+/// Returns whether the server may have lost transactions between the probes `before` and `now`.
+fn lost(before: Option<&Observation>, now: &Observation, outage: Outage) -> bool {
+    let returned = outage != Outage::None;
     if now.identity.version.flavor != Flavor::MySql {
         return lost_on_mariadb(before, now);
     }
@@ -52,7 +63,12 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
     if now.setup.relay_log_in_doubt && !doubted {
         return true;
     }
-    let Some(before) = before else { return now.total().is_empty() };
+    let Some(before) = before else {
+        // The replica may have restarted together with the primary and the operator.
+        let has_restarted = now.channels.iter().any(|channel| channel.setup.awaits_first_connection);
+        let may_discard = now.settings.relay_log_recovery || now.setup.loses_writes_with_host;
+        return now.total().is_empty() || has_restarted && may_discard && holds(Rule::UnsyncedIsLost);
+    };
     let received = || before.channels.iter().zip(&now.channels);
     let same = before.executed == now.executed
         && before.channels.len() == now.channels.len()
@@ -66,13 +82,15 @@ fn lost(before: Option<&Observation>, now: &Observation, returned: bool) -> bool
     // A new UUID means a new data directory. A restart with `relay_log_recovery` discards relay logs, which may have
     // held transactions that no probe saw (M7).
     let another = before.identity.uuid != now.identity.uuid;
-    let discards = returned && now.settings.relay_log_recovery && !now.channels.is_empty();
+    let unsynced = outage == Outage::Host && before.setup.loses_writes_with_host && !is_same_process(before, now);
+    let discards = returned && now.settings.relay_log_recovery || unsynced && holds(Rule::UnsyncedIsLost);
+    let discards = discards && !now.channels.is_empty();
     another || discards && !received().any(keeps) || !same && !now.total().contains(&before.total())
 }
 
 /// Returns whether the uptime proves that the server has not restarted between the probes `before` and `now`. MySQL
 /// computes the uptime from its wall clock, which can jump, so it must also match the earlier uptime.
-fn is_same_process(before: &Observation, now: &Observation) -> bool {
+pub(super) fn is_same_process(before: &Observation, now: &Observation) -> bool {
     let uptimes = before.setup.uptime_s(now.at).zip(now.setup.uptime_s(now.at));
     uptimes.is_some_and(|(expected_s, found_s)| {
         let predates = found_s.saturating_sub(1).saturating_mul(1000) >= now.at.since_ms(before.began());
@@ -98,8 +116,8 @@ fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
 impl LostTransactions {
     /// Returns the server's unrecovered loss of transactions after a new probe, or `None` if there is none.
     #[must_use]
-    pub fn fold(old: Option<Self>, before: Option<&Observation>, now: &Observation, returned: bool) -> Option<Self> {
-        if holds(Rule::LostProves) && lost(before, now, returned) {
+    pub fn fold(old: Option<Self>, before: Option<&Observation>, now: &Observation, outage: Outage) -> Option<Self> {
+        if holds(Rule::LostProves) && lost(before, now, outage) {
             let acks = |seen: &Observation| seen.semi_sync.acknowledges();
             let acked = old.as_ref().is_some_and(|old| old.acked) || before.is_some_and(acks) || acks(now);
             let was = old.and_then(|old| old.was).or_else(|| before.map(|before| before.identity.uuid.clone()));
@@ -319,7 +337,14 @@ mod tests {
             let mut cluster = Cluster::primary_and_replicas(2);
             let uuids = written.map(|(name, number)| (addr(name), uuid(number))).into();
             let ackers = [addr("r1"), addr("r2")].into();
-            cluster.snapshot.ledger.read = Some(Membership { source: addr("p"), acks: 1, ackers, uuids });
+            cluster.snapshot.ledger.read = Some(Membership {
+                source: addr("p"),
+                acks: 1,
+                ackers,
+                uuids,
+                persisted_read_only: Default::default(),
+                protection: None,
+            });
             cluster.look_at("r1");
             if primary_seen {
                 cluster.advance(10);

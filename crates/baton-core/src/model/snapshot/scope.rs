@@ -47,6 +47,9 @@ pub struct Scope {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub replication_addresses: BTreeMap<ServerAddr, ServerAddr>,
+    /// The servers that Baton runs. Their managers report a power loss, so it need not be presumed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub instances: BTreeSet<ServerAddr>,
 }
 
 impl Scope {
@@ -83,6 +86,7 @@ impl Scope {
         self.translate_replication_addresses(seen);
         self.split_channels(addr, seen);
         self.split_transactions(addr, seen);
+        seen.setup.loses_writes_with_host &= !self.instances.contains(addr);
         // An observation from an older recording has only `Channel::filtered` and no filter rules. Keep that flag as it
         // is.
         if !seen.filters().is_empty() {

@@ -90,6 +90,7 @@ impl Snapshot {
         let addresses = addresses.filter_map(|(addr, facts)| Some((addr.clone(), facts.replication_address.clone()?)));
         Scope {
             replication_addresses: addresses.collect(),
+            instances: policy.servers.keys().filter(|addr| policy.is_instance(addr)).cloned().collect(),
             primary: self.primary.clone(),
             owns: acts && primary.is_none_or(|seen| seen.setup.other_owner.is_none()),
             feeds: feeds.cloned().collect(),

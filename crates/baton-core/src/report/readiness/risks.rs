@@ -65,7 +65,7 @@ impl Plan<'_> {
         let (stuck, free): (Vec<_>, Vec<_>) =
             self.semi_sync_replicas().partition(|(_, seen)| seen.setup.lock.is_some() && !seen.repoints_live());
         let enough = u32::try_from(free.len()).is_ok_and(|free| free >= self.durability.wait_count);
-        let (addr, seen) = stuck.first().filter(|_| !enough)?;
+        let (addr, seen) = stuck.first().filter(|_| !enough && !self.policy.may_run_alone())?;
         Some(format!(
             "a failover would choose {chosen}, but commits on it would wait for the locked semi-sync replica {addr}: \
              {}",
@@ -161,6 +161,7 @@ impl Plan<'_> {
         }
         let (failing, fit): (Vec<_>, Vec<_>) = self.semi_sync_replicas().partition(|(_, seen)| fails(seen));
         let acks = u32::try_from(fit.len()).is_ok_and(|fit| fit >= self.durability.wait_count);
+        let acks = acks || self.policy.may_run_alone();
         let fences = self.durability.fenced_by(fit.iter().map(|(addr, _)| *addr).chain([self.chosen.0]));
         failing.first().copied().filter(|_| !acks || !fences)
     }

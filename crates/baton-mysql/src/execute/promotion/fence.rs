@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use baton_core::model::observation::FailureKind;
-use mysql_async::Row;
-use tokio::time::{Instant, timeout, timeout_at};
+use mysql_async::{Row, Value};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::super::{
     context::{ActionContext, Failed, refused},
     remaining_ms,
 };
 use crate::{
-    dialect::{probe::Part, promotion, semi_sync},
+    dialect::{instance::standby::OPEN_XA, probe::Part, promotion, semi_sync},
     error::SessionError,
     probe::holder,
     rows::Named,
@@ -25,6 +25,9 @@ const LATE_FENCE: Duration = Duration::from_secs(60);
 const READ_ONLY_WAIT: Duration = Duration::from_millis(400);
 /// Time after which a pending `SET GLOBAL read_only` is checked for a lock wait.
 const LOCK_CHECK: Duration = Duration::from_millis(50);
+/// Timeout and polling interval of a switchover's wait for XA transactions.
+const XA_WAIT: Duration = Duration::from_millis(400);
+const XA_POLL: Duration = Duration::from_millis(10);
 /// Part of the action's time budget that is reserved for enabling semi-sync again.
 const UNDO_RESERVE: Duration = Duration::from_millis(100);
 
@@ -100,6 +103,9 @@ impl ActionContext<'_> {
     }
 
     async fn set_semi_sync_source(&mut self, on: bool) -> Result<(), Failed> {
+        if !on {
+            self.kill_waiting_clients().await?;
+        }
         let texts = self.semi_sync_naming().map(|naming| semi_sync::source(naming, on, None));
         for text in texts.unwrap_or_default() {
             self.execute_if_supported("SET GLOBAL rpl_semi_sync_source_enabled", &text).await?;
@@ -220,11 +226,48 @@ impl ActionContext<'_> {
         }
         set_read_only?;
         // The server is already read-only, so a failure here must not be reported as if nothing had changed.
-        self.stop_feeds().await.map_err(|failed| match failed {
+        let finished = match self.await_xa_transactions().await {
+            Ok(()) => self.stop_feeds().await,
+            failed => failed,
+        };
+        finished.map_err(|failed| match failed {
             Failed::Refused(_, error) => Failed::Session(error),
             Failed::Precondition(reason) => Failed::Session(SessionError::new(FailureKind::Silent, &reason)),
             other => other,
         })
+    }
+
+    /// Waits for the XA transactions that a server had when it became read-only, because they can still commit (M15). An
+    /// open one can become prepared, so those are listed last.
+    async fn await_xa_transactions(&mut self) -> Result<(), Failed> {
+        let until = self.until.min(Instant::now() + XA_WAIT);
+        for texts in [&[OPEN_XA][..], &["XA RECOVER", promotion::DETACHED_XA]] {
+            let mut remaining = self.first_readable(texts).await?;
+            while !remaining.is_empty() {
+                if Instant::now() >= until {
+                    return Err(Failed::Precondition(
+                        "an XA transaction is open or prepared, and could commit after the switchover; commit it or \
+                         roll it back (XA RECOVER lists the prepared ones)"
+                            .to_owned(),
+                    ));
+                }
+                sleep(XA_POLL).await;
+                let listed = self.first_readable(texts).await?;
+                remaining.retain(|row| listed.contains(row));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the rows of the first of the queries that the server does not reject.
+    async fn first_readable(&mut self, texts: &[&str]) -> Result<Vec<Vec<Value>>, Failed> {
+        for text in texts {
+            let rows = self.main.session.optional_rows("the query for XA transactions", text, remaining_ms(self.until));
+            if let Some(rows) = rows.await? {
+                return Ok(rows.into_iter().map(Row::unwrap).collect());
+            }
+        }
+        Ok(Vec::new())
     }
 }
 

@@ -1,4 +1,4 @@
-//! The defaults of a cluster that has only `spec.instances`, and no existing servers.
+//! The defaults that depend on other fields, above all on whether a cluster has only `spec.instances`.
 //!
 //! The API server fills in schema defaults whatever else the spec says. The fields in `DEPENDENT` therefore have no
 //! default in the schema, and get theirs when the spec is parsed.
@@ -7,15 +7,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use serde_json::Value;
 
 use super::names;
-use crate::v1alpha1::mysql_cluster::{MysqlCluster, MysqlClusterSpec, TlsMode};
+use crate::v1alpha1::mysql_cluster::{DurabilityMode, Mode, MysqlCluster, MysqlClusterSpec, SemiSyncStatus, TlsMode};
 
-/// Section, field and default of each setting whose default differs for a cluster that has only instances.
-pub(crate) const DEPENDENT: [(&str, &str, &str); 5] = [
-    ("durability", "mode", "SemiSync"),
-    ("detection", "tier", "Fast"),
-    ("detection", "replicationSettings", "Enforce"),
-    ("failover", "readOnlyPrimary", "Automatic"),
-    ("failover", "rebuild", "Clone"),
+/// Section and field of each setting whose default depends on other fields.
+pub const DEPENDENT: [(&str, &str); 6] = [
+    ("durability", "mode"),
+    ("detection", "tier"),
+    ("detection", "replicationSettings"),
+    ("failover", "readOnlyPrimary"),
+    ("failover", "rebuild"),
+    ("failover", "intermediate"),
 ];
 
 impl MysqlClusterSpec {
@@ -25,9 +26,25 @@ impl MysqlClusterSpec {
     pub fn has_only_instances(&self) -> bool {
         self.instances.is_some() && self.servers.is_empty() && self.pod_selector.is_none()
     }
+
+    /// Returns the durability mode in effect. `Auto` changes no server while automatic failover is off.
+    #[must_use]
+    pub fn durability_mode(&self) -> DurabilityMode {
+        match (self.durability.mode, self.failover.mode) {
+            (DurabilityMode::Auto, Mode::DetectOnly) => DurabilityMode::AsFound,
+            (mode, _) => mode,
+        }
+    }
 }
 
 impl MysqlCluster {
+    /// Checks whether existing servers have settings that Baton must restore before the cluster is deleted.
+    #[must_use]
+    pub fn has_changed_servers(&self) -> bool {
+        let semi_sync = self.status.as_ref().and_then(|status| status.semi_sync.as_ref());
+        semi_sync.is_some_and(SemiSyncStatus::has_changes) && !self.spec.has_only_instances()
+    }
+
     /// Fills in the generated Secrets and the default Services of a cluster that has only instances. The result is for
     /// reading, and must not be written back.
     #[must_use]
@@ -50,16 +67,30 @@ impl MysqlCluster {
     }
 }
 
-/// Adds the defaults of [`DEPENDENT`] to a spec that has only instances.
+/// Returns the defaults of the fields in [`DEPENDENT`], in that order.
+fn defaults(spec: &Value) -> [&'static str; DEPENDENT.len()] {
+    let has = |field: &str| !spec[field].is_null();
+    let mode = if spec["failover"]["mode"] == "DetectOnly" { "DetectOnly" } else { "Automatic" };
+    if has("instances") && !has("servers") && !has("podSelector") {
+        let durability = match spec["instances"]["count"].as_u64() {
+            Some(1) => "AsFound",
+            Some(2) => "Auto",
+            _ => "SemiSync",
+        };
+        let rejoins = spec["failover"]["oldPrimary"].as_str().is_none_or(|handling| handling == "Rejoin");
+        return [durability, "Fast", "Enforce", "Automatic", if rejoins { "Clone" } else { "Never" }, mode];
+    }
+    let is_off = mode == "DetectOnly";
+    let settings = if is_off || spec["durability"]["mode"] == "AsFound" { "Report" } else { "Enforce" };
+    ["Auto", "Standard", settings, if is_off { mode } else { "AfterRestart" }, "Never", mode]
+}
+
+/// Adds the defaults of [`DEPENDENT`] to a spec.
 fn fill_in(spec: &mut Value) {
-    let has = |field: &str| spec.get(field).is_some_and(|value| !value.is_null());
-    if !has("instances") || has("servers") || has("podSelector") {
+    if !spec.is_object() {
         return;
     }
-    let single = spec["instances"]["count"] == 1;
-    let rejoins = spec["failover"]["oldPrimary"].as_str().is_none_or(|handling| handling == "Rejoin");
-    let applies = |field: &str| !(field == "mode" && single || field == "rebuild" && !rejoins);
-    for (section, field, default) in DEPENDENT.into_iter().filter(|(_, field, _)| applies(field)) {
+    for ((section, field), default) in DEPENDENT.into_iter().zip(defaults(spec)) {
         let section = &mut spec[section];
         if (section.is_object() || section.is_null()) && section[field].is_null() {
             section[field] = default.into();
@@ -90,7 +121,7 @@ mod tests {
 
     fn dependent(spec: Value) -> Vec<Value> {
         let spec = json!(serde_json::from_value::<MysqlClusterSpec>(spec).unwrap());
-        DEPENDENT.iter().map(|(section, field, _)| spec[section][field].clone()).collect()
+        DEPENDENT.iter().map(|(section, field)| spec[section][field].clone()).collect()
     }
 
     fn instances(count: u32) -> Value {

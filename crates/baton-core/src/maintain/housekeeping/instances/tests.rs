@@ -1,6 +1,7 @@
 //! Tests of the engine's rules for instances: housekeeping, the first semi-sync membership, making the primary
 //! writable, repairs and read routing.
 
+use crate::model::policy::ReadOnlyPrimary;
 use std::collections::BTreeSet;
 
 use super::*;
@@ -18,7 +19,7 @@ use crate::{
     model::{
         gtid::GtidSet,
         observation::{FailureKind, ThreadError},
-        policy::{InstanceRole, Mode, SemiSync, ServerFacts},
+        policy::{InstanceRole, SemiSync, ServerFacts},
         topology::Topology,
         version::Version,
     },
@@ -42,8 +43,8 @@ impl Fixture {
         let cluster = Cluster::primary_and_replicas(replicas);
         let facts = ServerFacts { pod: true, instance: Some(InstanceRole::Member), ..ServerFacts::default() };
         let servers = cluster.names().iter().map(|name| (addr(name), facts.clone())).collect();
-        let mut policy = Policy { servers, semi_sync: Some(SemiSync { acks: 1, zones: 1 }), ..policy() };
-        policy.failover.read_only = Mode::Automatic;
+        let mut policy = Policy { servers, semi_sync: Some(SemiSync { acks: 1, zones: 1, lowers: false }), ..policy() };
+        policy.failover.read_only = ReadOnlyPrimary::Automatic;
         Self { cluster, policy, last: None }
     }
 

@@ -41,7 +41,7 @@ impl Fixture {
         for name in cluster.names().to_vec() {
             cluster.server(&name).observation.semi_sync = off();
         }
-        let policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1 }), ..policy() };
+        let policy = Policy { semi_sync: Some(SemiSync { acks, zones: 1, lowers: false }), ..policy() };
         let mut fixture = Self { cluster, policy, done: Vec::new() };
         fixture.look();
         fixture
@@ -80,7 +80,7 @@ impl Fixture {
 
     /// Applies the first planned change. Returns false if the plan is empty.
     fn step(&mut self) -> bool {
-        let Plan { record, duties } = plan(&self.cluster.snapshot, &self.policy);
+        let Plan { record, duties, .. } = plan(&self.cluster.snapshot, &self.policy);
         let known = self.cluster.snapshot.ledger.newest().cloned();
         let servers: BTreeSet<_> = duties.iter().map(|planned| &planned.server).collect();
         assert_eq!(servers.len(), duties.len(), "at most one action per server");
@@ -213,12 +213,12 @@ fn timeout_is_restored_even_with_too_few_replicas() {
 fn wait_count_is_persisted_after_an_increase_and_before_a_decrease() {
     let mut fixture = Fixture::new(3, 2);
     fixture.settle();
-    fixture.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1 });
+    fixture.policy.semi_sync = Some(SemiSync { acks: 1, zones: 1, lowers: false });
     let done = fixture.settle();
     assert_eq!(done.first().map(String::as_str), Some("record 1 of r1,r2,r3"), "{done:?}");
     assert!(done.contains(&"lossless 1 true".to_owned()), "{done:?}");
     assert!(done.contains(&"record 1 of r1,r2".to_owned()), "{done:?}");
-    fixture.policy.semi_sync = Some(SemiSync { acks: 2, zones: 1 });
+    fixture.policy.semi_sync = Some(SemiSync { acks: 2, zones: 1, lowers: false });
     let done = fixture.settle();
     assert_eq!(done, ["record 1 of r1,r2,r3", "on r3", "lossless 2 true", "record 2 of r1,r2,r3"]);
 }
@@ -311,7 +311,7 @@ fn semi_sync_replica_is_replaced_after_a_long_outage() {
 #[test]
 fn zones_determine_the_semi_sync_replicas() {
     let mut fixture = Fixture::new(3, 1);
-    fixture.policy.semi_sync = Some(SemiSync { acks: 1, zones: 2 });
+    fixture.policy.semi_sync = Some(SemiSync { acks: 1, zones: 2, lowers: false });
     let zone = |name: &str| ServerFacts { zone: Some(name.to_owned()), ..ServerFacts::default() };
     fixture.policy.servers =
         [("p", "a"), ("r1", "a"), ("r2", "b"), ("r3", "a")].map(|(at, z)| (addr(at), zone(z))).into();

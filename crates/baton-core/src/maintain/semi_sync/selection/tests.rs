@@ -60,7 +60,7 @@ fn any_quorum_of_selected_replicas_spans_enough_zones() {
             let mut policy = policy();
             let cluster = cluster(&zones, &mut policy);
             for (acks, zones_wanted) in [(1, 1), (1, 2), (2, 1), (2, 2), (2, 3), (3, 2), (3, 3), (3, 4)] {
-                let spec = SemiSync { acks, zones: zones_wanted };
+                let spec = SemiSync { acks, zones: zones_wanted, lowers: false };
                 let choice = choose_of(&cluster, &[], spec, &policy);
                 let place = |addr: &ServerAddr| zones[addr.host()[1..].parse::<usize>().unwrap() - 1];
                 let chosen: Vec<_> = choice.ackers.iter().map(place).collect();
@@ -78,7 +78,7 @@ fn any_quorum_of_selected_replicas_spans_enough_zones() {
     assert_eq!(seen, 8 * (1 + 4 + 16 + 64 + 256 + 1024));
 }
 
-const ONE: SemiSync = SemiSync { acks: 1, zones: 1 };
+const ONE: SemiSync = SemiSync { acks: 1, zones: 1, lowers: false };
 
 #[test]
 fn one_spare_replica_is_selected_and_current_ones_are_kept() {
@@ -86,7 +86,7 @@ fn one_spare_replica_is_selected_and_current_ones_are_kept() {
     assert_eq!(names(&choose_in(&[0, 0, 0, 0], &["r3", "r4"], ONE, &mut policy())), ["r3", "r4"]);
     let two = SemiSync { acks: 2, ..ONE };
     assert_eq!(names(&choose_in(&[0, 0, 0, 0], &["r4"], two, &mut policy())), ["r1", "r2", "r4"]);
-    let other = SemiSync { acks: 1, zones: 2 };
+    let other = SemiSync { acks: 1, zones: 2, lowers: false };
     assert_eq!(
         names(&choose_in(&[0, 1, 0, 2], &[], other, &mut policy())),
         ["r2", "r4"],
@@ -131,16 +131,25 @@ fn selection_ranks_by_priority_then_promotion_rule_then_membership() {
 fn unmet_spec_is_reported_with_a_reason() {
     let mut old = policy();
     let unmet = |choice: Choice| choice.unmet.map(|unmet| unmet.reason());
-    assert_eq!(unmet(choose_in(&[0], &[], SemiSync { acks: 2, zones: 1 }, &mut old)), Some("TooFewAckers"));
-    assert_eq!(unmet(choose_in(&[0], &[], SemiSync { acks: 1, zones: 2 }, &mut policy())), Some("TooFewZones"));
+    assert_eq!(
+        unmet(choose_in(&[0], &[], SemiSync { acks: 2, zones: 1, lowers: false }, &mut old)),
+        Some("TooFewAckers")
+    );
+    assert_eq!(
+        unmet(choose_in(&[0], &[], SemiSync { acks: 1, zones: 2, lowers: false }, &mut policy())),
+        Some("TooFewZones")
+    );
     let mut nowhere = policy();
     nowhere.servers.insert(addr("p"), ServerFacts::default());
-    assert_eq!(unmet(choose_in(&[0], &[], SemiSync { acks: 1, zones: 2 }, &mut nowhere)), Some("ZoneUnknown"));
+    assert_eq!(
+        unmet(choose_in(&[0], &[], SemiSync { acks: 1, zones: 2, lowers: false }, &mut nowhere)),
+        Some("ZoneUnknown")
+    );
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.server("p").observation.identity.version = crate::model::version::Version::mariadb(10, 11, 6);
     cluster.look();
     let primary = (&addr("p"), cluster.snapshot.last(&addr("p")).unwrap());
-    let two = SemiSync { acks: 2, zones: 1 };
+    let two = SemiSync { acks: 2, zones: 1, lowers: false };
     let choice = choose(primary, &BTreeMap::new(), &BTreeSet::new(), &policy(), two);
     assert_eq!(unmet(choice), Some("OneAckOnly"));
 }

@@ -20,7 +20,7 @@ fn unreachable_semi_sync_replica_is_included_in_the_first_membership() {
 #[test]
 fn read_only_primary_gets_no_substitutes_for_unreachable_members() {
     let mut fixture = Fixture::new(3, 1);
-    fixture.policy.failover.read_only = Mode::Automatic;
+    fixture.policy.failover.read_only = ReadOnlyPrimary::Automatic;
     fixture.settle();
     fixture.seen("p").settings.read_only = true;
     ["r1", "r2"].into_iter().for_each(|name| fixture.cluster.fail(name, FailureKind::Refused));
@@ -30,9 +30,9 @@ fn read_only_primary_gets_no_substitutes_for_unreachable_members() {
 #[test]
 fn read_only_primary_gets_substitutes_for_repointed_members_and_keeps_them() {
     for (mode, moved, done) in [
-        (Mode::Automatic, &["r1", "r2"][..], &["record 1 of r1,r2,r3"][..]),
-        (Mode::Automatic, &["r1"], &[]),
-        (Mode::DetectOnly, &["r1", "r2"], &[]),
+        (ReadOnlyPrimary::Automatic, &["r1", "r2"][..], &["record 1 of r1,r2,r3"][..]),
+        (ReadOnlyPrimary::Automatic, &["r1"], &[]),
+        (ReadOnlyPrimary::DetectOnly, &["r1", "r2"], &[]),
     ] {
         let mut fixture = Fixture::new(3, 1);
         fixture.policy.failover.read_only = mode;
