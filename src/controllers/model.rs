@@ -5,6 +5,7 @@
 pub(crate) mod connect;
 pub(crate) mod desired;
 pub(crate) mod exports;
+pub(crate) mod off;
 pub(crate) mod repository;
 pub(crate) mod resources;
 pub(crate) mod routes;

@@ -33,7 +33,6 @@ use crate::{
         tasks::spawn,
     },
     core::{
-        diagnose::discovery::remembered,
         election::Timing,
         failover::{executor_lease::ExecutorLease, recovery::Recovery},
         model::{
@@ -218,7 +217,8 @@ async fn work(
     let policy = desired.policy.clone();
     let mut executor = JobExecutor::new(Arc::clone(&ports), policy, &executor_lease.identity, probes, watching_sender);
     executor.restore_workload(desired.workload.as_ref());
-    executor.include(remembered(&desired.known, &desired.policy).chain(&handoff.servers()));
+    executor.remember(&desired.known);
+    executor.include(&handoff.servers());
     let found = executor.observe(Box::pin(executor_lease.acquire(&ports, &until_sender, handoff))).await?;
     let (recovery, right) = match found {
         Ok(claimed) => claimed,

@@ -107,7 +107,7 @@ async fn a_discovered_name_must_resolve_into_the_networks() {
     let name = ServerAddr::new("localhost", topology.servers[0].addr().port()).unwrap();
     let look = async |network: &str, exempt: &[&str]| {
         let exempt_hosts = exempt.iter().map(|host| (*host).to_owned()).collect();
-        let networks = Networks { allowed: vec![network.parse().unwrap()], exempt_hosts };
+        let networks = Networks { allowed: vec![network.parse().unwrap()], exempt_hosts, ..Networks::default() };
         Acts::new(Reach { networks, ..options() }).try_act(&name, Action::Look).await
     };
     let refused = look("192.0.2.0/24", &[]).await;
@@ -119,4 +119,18 @@ async fn a_discovered_name_must_resolve_into_the_networks() {
     );
     look("127.0.0.0/8", &[]).await.unwrap();
     look("192.0.2.0/24", &["localhost"]).await.unwrap();
+}
+
+#[tokio::test]
+async fn by_default_a_name_must_be_a_member_or_resolve_into_a_subnet_of_one() {
+    let topology = Topology::start(&Options { durable: false, ..Options::new(Series::MariaDb1011, 0) }).await.unwrap();
+    let name = ServerAddr::new("localhost", topology.servers[0].addr().port()).unwrap();
+    for (member, is_admitted) in [("127.0.9.1", false), ("127.0.0.9", true), ("localhost", true)] {
+        let (mut snapshot, reach) = (Snapshot::default(), options());
+        snapshot.servers.insert(ServerAddr::new(member, 3306).unwrap(), ServerState::default());
+        snapshot.end_first_contact(&policy());
+        *reach.networks.admitted.lock() = snapshot.scope.admitted;
+        let seen = Acts::new(reach).try_act(&name, Action::Look).await;
+        assert_eq!(seen.is_ok(), is_admitted, "{member}: {seen:?}");
+    }
 }

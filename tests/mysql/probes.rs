@@ -13,6 +13,8 @@ use baton::{
     mysql::{
         execute::MysqlServers,
         options::{Options as Reach, Pem, Queries, Tls, TlsMode},
+        session::{ConnectionHints, Session},
+        statement::Database,
         watch::{ProbeSchedule, Watch},
     },
     on_series,
@@ -319,6 +321,9 @@ async fn each_tls_mode_encrypts_and_verifies_as_specified() {
     };
     let localhost = ServerAddr::new("localhost", server.addr().port()).unwrap();
     assert_eq!(kind(reach(TlsMode::VerifyCa, Some("other-ca.pem")), server.addr()).await, FailureKind::Tls);
+    for mode in [TlsMode::Preferred, TlsMode::Required] {
+        assert_eq!(kind(reach(mode, Some("other-ca.pem")), server.addr()).await, FailureKind::Tls);
+    }
     assert_eq!(kind(reach(TlsMode::VerifyIdentity, Some("ca.pem")), &localhost).await, FailureKind::Tls);
 
     server.query("CREATE USER 'certified'@'%' IDENTIFIED BY 'certified' REQUIRE X509").await.unwrap();
@@ -333,6 +338,43 @@ async fn each_tls_mode_encrypts_and_verifies_as_specified() {
     let plain = Topology::start(&Options::new(Series::MariaDb1011, 0)).await.unwrap();
     assert_eq!(kind(reach(TlsMode::Required, None), plain.servers[0].addr()).await, FailureKind::Tls);
     Acts::new(reach(TlsMode::Preferred, None)).act(plain.servers[0].addr(), Action::Look).await;
+}
+
+#[tokio::test]
+async fn server_that_has_had_tls_never_gets_plaintext() {
+    let topology = Topology::start(&Options { durable: false, ..Options::new(Series::Mysql84, 0) }).await.unwrap();
+    let (server, known) = (&topology.servers[0], options());
+    let connect = async |reach: &Reach| {
+        let session = Session::connect(server.addr(), reach, &ConnectionHints::default(), "baton/test", 30_000).await;
+        session.map(|session| session.tls).map_err(|error| error.kind)
+    };
+    let query = async |host: &str| {
+        let addr = ServerAddr::new(host, server.addr().port()).unwrap();
+        let database = Database { addr, account: account("baton"), name: None, ca: None };
+        database.rows("SELECT 1", 1, Duration::from_secs(30)).await.map(drop).map_err(|error| error.kind)
+    };
+    assert_eq!((connect(&known).await, query(server.addr().host()).await), (Ok(true), Ok(())));
+
+    // The client does not offer this cipher, so the handshake fails.
+    let unusable = "SET GLOBAL tls_version = 'TLSv1.2', GLOBAL ssl_cipher = 'DHE-RSA-AES128-GCM-SHA256'";
+    server.query(&format!("{unusable}; ALTER INSTANCE RELOAD TLS")).await.unwrap();
+    assert_eq!((connect(&known).await, query("localhost").await), (Err(FailureKind::Tls), Err(FailureKind::Tls)));
+
+    server.query("SET GLOBAL ssl_cert = 'missing.pem'; ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR").await.unwrap();
+    assert_eq!(connect(&known).await, Err(FailureKind::Tls));
+    assert_eq!(query(server.addr().host()).await, Err(FailureKind::Tls));
+    assert_eq!((connect(&options()).await, query("localhost").await), (Ok(false), Ok(())), "neither has seen TLS");
+}
+
+async fn hooks_and_inventories_reach_old_servers(series: Series) {
+    let topology = Topology::start(&Options { durable: false, ..Options::new(series, 0) }).await.unwrap();
+    let addr = topology.servers[0].addr().clone();
+    let database = Database { addr, account: account("baton"), name: None, ca: None };
+    database.rows("SELECT 1", 1, Duration::from_secs(30)).await.unwrap();
+}
+
+on_series! {
+    hooks_and_inventories_reach_old_servers: Mysql56 Mysql57 MariaDb1011;
 }
 
 /// A new channel gets the TLS options that the spec requires, and keeps them when it is repointed.

@@ -96,6 +96,20 @@ fn seeds_become_clusters() {
 }
 
 #[test]
+fn certificates_are_verified_as_orchestrator_verified_them() {
+    let clusters = Clusters { named: vec!["shop=10.0.0.1".parse().unwrap()], fleet: None };
+    for (text, ca) in [
+        (r#"{ "MySQLTopologyUseMutualTLS": true }"#, Some("ca.crt=/etc/ssl/certs/ca-certificates.crt")),
+        (r#"{ "MySQLTopologySSLCAFile": "/ca.pem" }"#, Some("ca.crt=/ca.pem")),
+        (r#"{ "MySQLTopologyUseMutualTLS": true, "MySQLTopologySSLSkipVerify": true }"#, None),
+    ] {
+        let output = rendered(&orchestrator::import(text, &clusters, &Options::default()).unwrap());
+        assert_eq!(output.contains("caSecretName: baton-mysql-ca"), ca.is_some(), "{output}");
+        assert!(ca.is_none_or(|ca| output.contains(ca) && output.contains("mode: VerifyIdentity")), "{output}");
+    }
+}
+
+#[test]
 fn fleet_requires_clusters_with_identical_settings() {
     let options = Options { secret: Some("there".to_owned()), ..with_hooks(true) };
     let import = |text: &str, named: &[&str]| {
@@ -283,7 +297,6 @@ fn rewritten_commands_behave_like_commands_with_pasted_values() {
 fn prerequisites(setting: &str) -> Value {
     match setting {
         "MySQLTopologySSLSkipVerify" => json!({ "MySQLTopologyUseMutualTLS": true, "MySQLTopologySSLCAFile": "/ca" }),
-        "MySQLTopologySSLCAFile" => json!({ "MySQLTopologyUseMutualTLS": true }),
         "MySQLTopologySSLCertFile" => {
             json!({ "MySQLTopologyUseMutualTLS": true, "MySQLTopologySSLPrivateKeyFile": "/key" })
         }

@@ -67,6 +67,9 @@ pub struct Inventory {
     /// The further values of the clusters that have any, by the name of their `MysqlCluster` object.
     #[doc(hidden)]
     pub details: BTreeMap<String, Details>,
+    /// The short values of the columns that the template uses, as column and value, by the name of the `MysqlCluster`
+    /// object. Includes unusable rows, because a value that turns Baton off applies whatever the rest of the rows is.
+    pub switches: BTreeMap<String, BTreeSet<(String, String)>>,
 }
 
 /// The values of a listed cluster that [`Listed`] has no field for.

@@ -3,7 +3,7 @@
 //! The Job does not rely on the operator's view of the servers. It probes them itself, starting before it holds the
 //! executor lease. It resumes the recovery from its MysqlFailover record, as a new leader does.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use tokio::sync::{mpsc, watch};
 
@@ -72,6 +72,17 @@ impl<W: ClusterPorts> JobExecutor<W> {
             self.snapshot.workload.restore(recorded);
             self.snapshot.workload.interrupt(self.ports.now());
         }
+    }
+
+    /// Starts probing the members that the status lists. A Job never makes the first contact with a cluster, so it logs
+    /// in only to these servers, to the listed ones, and to their subnets.
+    pub fn remember(&mut self, known: &BTreeSet<ServerAddr>) {
+        for addr in discovery::remembered(known, &self.policy) {
+            self.snapshot.servers.entry(addr.clone()).or_default();
+        }
+        self.snapshot.end_first_contact(&self.policy);
+        self.ports.set_scope(&Scope { owns: false, ..self.snapshot.scope.clone() });
+        self.publish_schedule();
     }
 
     /// Starts probing `servers`. A failed primary no longer shows its replicas, so the Job could not discover them.

@@ -97,7 +97,8 @@ pub(super) fn view(
 /// omitted until its first probe ends, because a restarted operator also takes the cluster's servers from the status.
 fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&ServerAddr, &ServerState)> + Clone {
     let unprobed = |state: &ServerState| state.listed && !state.named && state.reach() == Reach::Unknown;
-    snapshot.servers.iter().filter(move |(_, state)| !state.is_binlog_reader() && !unprobed(state))
+    let admitted = snapshot.servers.iter().filter(|(addr, _)| !snapshot.is_unadmitted_name(addr));
+    admitted.filter(move |(_, state)| !state.is_binlog_reader() && !unprobed(state))
 }
 
 fn binlog_readers(snapshot: &Snapshot) -> BTreeSet<String> {
@@ -202,6 +203,7 @@ fn server(
         writable: state.answering().is_some_and(|seen| seen.settings.writable()),
         maintenance: policy.maintenance.contains(addr),
         rebuilding: policy.rebuilding.contains(addr),
+        tls: seen.is_some_and(|seen| seen.setup.tls),
         problems,
     }
 }

@@ -242,7 +242,7 @@ impl Cloner {
             donor: &plan.donor,
             user: &account.user,
             password: account.password.expose_secret(),
-            encrypted: verifies_certificates(options) || options.tls.mode == TlsMode::Required,
+            encrypted: options.tls.is_required(&plan.donor),
             verify: verifies_certificates(options),
             replica,
         };

@@ -412,5 +412,6 @@ impl Servers for MysqlServers {
 
     fn set_scope(&self, scope: &Scope) {
         self.inventory().scope = Arc::new(scope.clone());
+        self.options.borrow().networks.admitted.lock().clone_from(&scope.admitted);
     }
 }

@@ -39,19 +39,8 @@ pub(crate) fn fits(account: &Account, version: Version) -> bool {
     account.password.expose_secret().len() <= version.source_password_len_max()
 }
 
-/// Logs in to a server of this version with `account`, and returns the reason why it cannot replicate from there, if any.
-/// An error means that the attempt proved nothing.
-pub(crate) async fn refusal(
-    server: (&ServerAddr, Version),
-    account: &Account,
-    options: &Options,
-    known: &ConnectionHints,
-    budget_ms: u64,
-) -> Result<Option<Refusal>, SessionError> {
-    Ok(test(server, account, options, known, budget_ms).await?.err())
-}
-
-/// Like [`refusal`], and returns for a usable account whether it requires TLS.
+/// Logs in to a server of this version with `account`. Returns whether the account requires TLS, or the reason why it
+/// cannot replicate from there. An error means that the attempt proved nothing.
 pub(crate) async fn test(
     (addr, version): (&ServerAddr, Version),
     account: &Account,

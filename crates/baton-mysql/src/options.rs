@@ -5,13 +5,16 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use mysql_async::Opts;
 use secrecy::{ExposeSecret, SecretString};
 
-use baton_core::model::{id::ServerAddr, network::Network};
+use baton_core::model::{
+    id::ServerAddr,
+    network::{Admitted, Network},
+};
 
 /// MySQL account.
 #[derive(Debug, Clone)]
@@ -39,7 +42,8 @@ impl Account {
 pub enum TlsMode {
     /// Never use TLS.
     Disabled,
-    /// Use TLS if the server supports it and the handshake succeeds, otherwise plaintext.
+    /// Use TLS if the server supports it and the handshake succeeds. Otherwise use plaintext, unless the server has had
+    /// TLS.
     Preferred,
     /// Require TLS, but accept any certificate.
     Required,
@@ -72,6 +76,8 @@ pub struct Tls {
     pub client: Option<(Pem, Pem)>,
     /// Expected certificate name of each server that is addressed by IP address.
     pub names: BTreeMap<ServerAddr, String>,
+    /// The servers to which a session has connected with TLS.
+    pub had_tls: Learned<BTreeSet<ServerAddr>>,
     templates: Templates,
 }
 
@@ -85,7 +91,7 @@ impl Eq for Tls {}
 
 impl Tls {
     /// Creates a TLS configuration from the CA certificates `ca` and the client certificate and key `client`. `names`
-    /// has the expected certificate names of servers that are addressed by IP address.
+    /// has the expected certificate names of servers that are addressed by IP address. A CA is always verified.
     #[must_use]
     pub fn new(
         mode: TlsMode,
@@ -93,7 +99,21 @@ impl Tls {
         client: Option<(Pem, Pem)>,
         names: BTreeMap<ServerAddr, String>,
     ) -> Self {
-        Self { mode, ca, client, names, templates: Templates::default() }
+        let mode = match mode {
+            TlsMode::Preferred | TlsMode::Required if ca.is_some() => TlsMode::VerifyCa,
+            mode => mode,
+        };
+        Self { mode, ca, client, names, had_tls: Learned::default(), templates: Templates::default() }
+    }
+
+    /// Whether connections to a server must be encrypted.
+    #[must_use]
+    pub fn is_required(&self, addr: &ServerAddr) -> bool {
+        match self.mode {
+            TlsMode::Disabled => false,
+            TlsMode::Preferred => self.had_tls.lock().contains(addr),
+            TlsMode::Required | TlsMode::VerifyCa | TlsMode::VerifyIdentity => true,
+        }
     }
 
     /// Returns the driver options that all sessions with this certificate name share. `make` builds them on first use.
@@ -165,19 +185,51 @@ impl Options {
     }
 }
 
-/// `discovery.networks` as it applies to host names. Discovery itself checks IP addresses. The default allows every address.
+/// State that all sessions of a cluster share, and that outlives a change of their options. It is not a setting, so all
+/// values compare as equal.
+#[derive(Debug, Default)]
+pub struct Learned<T>(Arc<Mutex<T>>);
+
+impl<T> Learned<T> {
+    /// Returns the state.
+    pub fn lock(&self) -> MutexGuard<'_, T> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<T> Clone for Learned<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<T> PartialEq for Learned<T> {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl<T> Eq for Learned<T> {}
+
+/// The limits of discovery as they apply to host names. Discovery itself checks IP addresses. The default allows every
+/// address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Networks {
-    /// The networks that discovered host names may resolve to. An empty list allows any address.
+    /// `discovery.networks`: the networks that discovered host names may resolve to.
     pub allowed: Vec<Network>,
     /// The hosts in the spec, which may resolve to any address.
     pub exempt_hosts: BTreeSet<String>,
+    /// The limit that applies while `allowed` is empty. `None` allows any address.
+    pub admitted: Learned<Option<Admitted>>,
 }
 
 impl Networks {
     /// Whether a session may connect to `ip`, which the name `host` resolved to.
     pub(super) fn allow(&self, host: &str, ip: IpAddr) -> bool {
-        self.allowed.is_empty() || self.exempt_hosts.contains(host) || self.allowed.iter().any(|it| it.contains(ip))
+        if self.allowed.is_empty() {
+            return self.admitted.lock().as_ref().is_none_or(|admitted| admitted.allows(host, ip));
+        }
+        self.exempt_hosts.contains(host) || self.allowed.iter().any(|it| it.contains(ip))
     }
 }
 

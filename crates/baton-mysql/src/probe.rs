@@ -208,6 +208,7 @@ pub async fn take(
         }
         let mut observed = result.observation(cache, at, at.since_ms(started).saturating_sub(pause_ms))?;
         observed.setup.started = session.started;
+        (observed.setup.tls, observed.setup.resolved) = (session.tls, session.resolved.clone());
         let uptime = || cache.status.iter().find(|(name, _)| name == "uptime")?.1.parse().ok();
         cache.uptime = cache.uptime.or_else(|| Some((uptime()?, at)));
         observed.setup.uptime = cache.uptime;

@@ -58,6 +58,9 @@ const MARK_RTT_MAX: Duration = Duration::from_millis(50);
 /// Maximum number of attempts to take the reference time on the server's clock.
 const MARK_TRIES: u32 = 3;
 
+/// End of the error for a server that has had TLS and now fails to start it.
+const HAD_TLS: &str = "the server has had TLS, so Baton does not use plaintext unless tls.mode is Disabled";
+
 /// Cache of what earlier connections found out about a server: its admin port and any TLS failure.
 #[derive(Debug, Default)]
 pub struct ConnectionHints(Mutex<ServerHints>);
@@ -92,6 +95,8 @@ pub struct Session {
     pub performance_schema: bool,
     /// Whether the connection uses TLS.
     pub tls: bool,
+    /// The IP addresses that the host name resolved to. Empty if the address is an IP address.
+    pub(crate) resolved: Vec<IpAddr>,
     /// The TLS error because of which the connection fell back to plaintext.
     pub(crate) tls_fallback: Option<String>,
     /// Passwords to remove from the session's errors and results.
@@ -189,6 +194,7 @@ impl Session {
             version,
             performance_schema,
             tls,
+            resolved: Vec::new(),
             tls_fallback: None,
             passwords: Passwords::default(),
             refused: None,
@@ -474,20 +480,28 @@ impl Target<'_> {
 
     async fn connect(&self, account: &Account) -> Result<Session, SessionError> {
         let tls = &self.options.tls;
-        let preferred = tls.mode == TlsMode::Preferred;
-        let mut tls_fallback = self.known.tls_error().filter(|_| preferred);
+        let resolved = if self.addr.host().parse::<IpAddr>().is_ok() { Vec::new() } else { self.ips.clone() };
+        let mut tls_fallback =
+            self.known.tls_error().filter(|_| tls.mode == TlsMode::Preferred && !tls.is_required(self.addr));
         if tls.mode != TlsMode::Disabled && tls_fallback.is_none() {
             let conn = Conn::new(self.builder(account, true)).await.map_err(SessionError::from);
             match conn {
-                Err(error) if preferred && error.kind == FailureKind::Tls => {
+                Err(error) if error.kind == FailureKind::Tls && !tls.is_required(self.addr) => {
                     self.known.hints().tls_failure = Some((Instant::now(), error.message.clone()));
                     tls_fallback = Some(error.message);
                 }
-                other => return Session::prepare(other?, true).await,
+                Err(error) if error.kind == FailureKind::Tls && tls.mode == TlsMode::Preferred => {
+                    return Err(SessionError { message: format!("{}; {HAD_TLS}", error.message), ..error });
+                }
+                other => {
+                    let conn = other?;
+                    tls.had_tls.lock().insert(self.addr.clone());
+                    return Ok(Session { resolved, ..Session::prepare(conn, true).await? });
+                }
             }
         }
         let conn = Conn::new(self.builder(account, false)).await.map_err(SessionError::from)?;
-        Ok(Session { tls_fallback, ..Session::prepare(conn, false).await? })
+        Ok(Session { tls_fallback, resolved, ..Session::prepare(conn, false).await? })
     }
 
     /// Builds the driver's options. The driver gets the resolved IP addresses and does no DNS lookup. The host name is
@@ -544,6 +558,9 @@ pub(crate) async fn resolve(
     match (ips.is_empty(), outside.is_empty()) {
         (false, _) => Ok(ips),
         (true, true) => Err(unknown("the name has no IP address")),
+        (true, false) if networks.allowed.is_empty() => {
+            Err(unknown("the name has no IP address inside the cluster's subnets; set spec.discovery.networks"))
+        }
         (true, false) => Err(unknown("the name has no IP address inside spec.discovery.networks")),
     }
 }

@@ -1,20 +1,27 @@
 //! Runs a single statement on any database that speaks the MySQL protocol, for the `sql` hook and for inventory
 //! queries. Unlike Baton's own sessions, these connections keep the server's default session settings.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+    time::Duration,
+};
 
-use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
+use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
 use secrecy::ExposeSecret;
 use tokio::time::timeout;
 
 use super::{
     error::SessionError,
-    options::{Account, Pem},
+    options::{Account, Learned, Pem},
 };
 use baton_core::model::{id::ServerAddr, observation::FailureKind};
 
 /// Longest packet that is sent or received, in bytes. One row is one packet.
 const PACKET_MAX: usize = 4 << 20;
+
+/// The databases to which this process has connected with TLS. Their number is bounded by the users' resources.
+static HAD_TLS: LazyLock<Learned<BTreeSet<ServerAddr>>> = LazyLock::new(Learned::default);
 
 /// Connection parameters of the database on which a statement runs.
 #[derive(Debug, Clone)]
@@ -25,8 +32,8 @@ pub struct Database {
     pub account: Account,
     /// Default schema.
     pub name: Option<String>,
-    /// CA that must have signed the server's certificate. With `None`, any certificate is accepted, and so is a
-    /// plaintext connection.
+    /// CA that must have signed the server's certificate. With `None`, any certificate is accepted, and so is
+    /// plaintext if the server has no usable TLS and has not had it before.
     pub ca: Option<Pem>,
 }
 
@@ -56,6 +63,22 @@ fn row_error(error: Error) -> SessionError {
     SessionError::from(error)
 }
 
+/// Whether the server offers no TLS, or only versions before 1.2. Any other failed handshake is no reason for
+/// plaintext, because a hook's process cannot know whether the server has had TLS.
+fn lacks_tls(error: &Error) -> bool {
+    match error {
+        Error::Driver(DriverError::NoClientSslFlagFromServer) => true,
+        Error::Io(IoError::Io(io)) => matches!(
+            io.get_ref().and_then(|inner| inner.downcast_ref()),
+            Some(
+                rustls::Error::PeerIncompatible(_)
+                    | rustls::Error::AlertReceived(rustls::AlertDescription::ProtocolVersion)
+            )
+        ),
+        _ => false,
+    }
+}
+
 impl Database {
     fn options(&self, tls: bool) -> Opts {
         let ssl = tls.then(|| {
@@ -80,11 +103,15 @@ impl Database {
     }
 
     async fn connect(&self) -> Result<Conn, SessionError> {
-        match Conn::new(self.options(true)).await.map_err(SessionError::from) {
-            Err(error) if error.kind == FailureKind::Tls && self.ca.is_none() => {
+        match Conn::new(self.options(true)).await {
+            Ok(conn) => {
+                HAD_TLS.lock().insert(self.addr.clone());
+                Ok(conn)
+            }
+            Err(error) if self.ca.is_none() && lacks_tls(&error) && !HAD_TLS.lock().contains(&self.addr) => {
                 Conn::new(self.options(false)).await.map_err(SessionError::from)
             }
-            result => result,
+            Err(error) => Err(error.into()),
         }
     }
 

@@ -30,7 +30,7 @@ const RUNBOOK: &str = include_str!(concat!("../", env!("CARGO_PKG_README")));
 const CHECKED_CONDITIONS: [&str; 2] = ["FailoverReady", "Durable"];
 /// Warning for a cluster whose discovery connects to any address that its servers report.
 const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a replica, and that host can obtain Baton's password.\n\
-    Set spec.discovery.networks, or spec.tls.mode: VerifyIdentity, or spec.discovery.follow: false (docs/security.md).";
+    Narrow spec.discovery.networks, or set spec.tls.mode: VerifyIdentity, or spec.discovery.follow: false (docs/security.md).";
 
 /// Checks the cluster `name`, or all clusters in the namespace. The outcome is `Failed` if any cluster has a problem.
 ///
@@ -95,8 +95,8 @@ fn describe(cluster: &MysqlCluster, warnings: &[(&str, String)], pods: &PodNames
 fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let (discovery, tls) = (&cluster.spec.discovery, &cluster.spec.tls);
     let everything = |text: &String| text.parse::<Network>().is_ok_and(|network| network.is_everything());
-    let unlimited = discovery.follow && (discovery.networks.is_empty() || discovery.networks.iter().any(everything));
-    let verified = matches!(tls.mode, TlsMode::VerifyCA | TlsMode::VerifyIdentity);
+    let unlimited = discovery.follow && discovery.networks.iter().any(everything);
+    let verified = matches!(tls.effective_mode(), TlsMode::VerifyCA | TlsMode::VerifyIdentity);
     let open = (unlimited && !verified).then(|| ("UnlimitedDiscovery", UNLIMITED_DISCOVERY.to_owned()));
     let weak = condition(cluster, "TlsVerified");
     let weak = weak.filter(|tls| Reason::Plaintext.is(&tls.reason) || Reason::CaNotUsed.is(&tls.reason));
@@ -270,9 +270,9 @@ mod tests {
     #[test]
     fn unlimited_and_unverified_discovery_is_a_warning() {
         for (field, value, warns) in [
-            ("discovery", json!({}), true),
+            ("discovery", json!({}), false),
             ("discovery", json!({ "networks": ["10.0.0.0/8", "::/0"] }), true),
-            ("tls", json!({ "mode": "Required", "caSecretName": "ca" }), true),
+            ("tls", json!({ "mode": "Required", "caSecretName": "ca" }), false),
             ("discovery", json!({ "networks": ["10.0.0.0/8"] }), false),
             ("discovery", json!({ "follow": false }), false),
             ("tls", json!({ "mode": "VerifyIdentity", "caSecretName": "ca" }), false),

@@ -292,7 +292,7 @@ impl LoopState {
                 let problem = Problem { category: "Unreadable".to_owned(), message: error.clone() };
                 let changes = self.registered.get(key).map(|registered| registered.changes.clone()).unwrap_or_default();
                 let (generation, cluster_name) = (*generation, key.name.clone());
-                let refusal = Refusal { generation, cluster_name, problem, stop: false, changes };
+                let refusal = Refusal { generation, cluster_name, problem, stop: false, changes, off: None };
                 self.send(key.clone(), Change::Invalid(refusal)).await;
             }
         }

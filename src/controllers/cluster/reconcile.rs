@@ -42,7 +42,7 @@ use crate::{
         cluster::validation::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
         failover::records::{membership::membership, rebuild::rebuilds},
         instances::{members, standby},
-        model::routes::queried_domain,
+        model::{connect::SessionState, off::Off, routes::queried_domain},
         quarantine::export_job::exported_servers,
         shared::shards::{Shards, Term},
     },
@@ -127,6 +127,18 @@ struct Fingerprint {
     instances: (Option<Problem>, Option<Problem>, Option<PromotionRule>),
 }
 
+impl Fingerprint {
+    fn off(&self, spec: &MysqlClusterSpec) -> Off {
+        let registered = self.registered.downtimes.iter().chain(&self.registered.maintenance);
+        let maintenance = registered.filter_map(|entry| entry.server.parse().ok()).chain(self.maintenance.clone());
+        let all_paused = match &self.recoveries {
+            Recoveries::Disabled(reason) => Some(reason.clone()),
+            Recoveries::Enabled => None,
+        };
+        Off::new(spec, all_paused, maintenance.collect())
+    }
+}
+
 /// The task that reconciles one `MysqlCluster`.
 pub struct Reconciler {
     client: Client,
@@ -141,6 +153,8 @@ pub struct Reconciler {
     /// The term of the cluster's shard. `None` with a single leader.
     term: Option<watch::Receiver<Term>>,
     previous_account: PreviousAccount,
+    /// Shared by the sessions of all versions of the spec.
+    learned: SessionState,
     pods: Option<Result<Pods, String>>,
     instance_pods: Option<Result<Pods, String>>,
     last_sent: Option<Fingerprint>,
@@ -173,6 +187,7 @@ impl Reconciler {
             secret_cache: SecretCache::default(),
             term: None,
             previous_account: PreviousAccount::default(),
+            learned: SessionState::default(),
             pods: None,
             instance_pods: None,
             last_sent: None,
@@ -269,6 +284,7 @@ impl Reconciler {
     /// Sends the desired state or the rejection to the engine, unless nothing has changed. Returns `Err` if the channel
     /// is closed.
     async fn send_if_changed(&mut self, cluster: &MysqlCluster) -> Result<(), ()> {
+        self.learned.restore(cluster);
         let Some(pods) = self.pods(cluster) else { return Ok(()) };
         let now = Timestamp::now();
         let (spec, selected) = (&cluster.spec, pods.as_ref().ok().cloned().unwrap_or_default());
@@ -305,6 +321,7 @@ impl Reconciler {
                 },
                 stop,
                 changes: fingerprint.registered.changes.clone(),
+                off: Some(fingerprint.off(spec)),
             }),
         };
         self.last_sent = Some(fingerprint);
@@ -345,6 +362,8 @@ impl Reconciler {
             Some(Ok(secrets)) => {
                 let mut desired = validate(cluster, secrets, pods, now)?;
                 desired.connect.account_before = self.previous_account.update(&desired.connect.account, &cluster.spec);
+                desired.connect.learned = self.learned.clone();
+                desired.export.iter_mut().for_each(|export| export.had_tls = self.learned.had_tls.clone());
                 Ok(desired)
             }
             Some(Err(error)) => Err(Invalid::Unusable { category: error.category(), message: error.to_string() }),
@@ -380,7 +399,12 @@ impl Reconciler {
             semi_sync: status.and_then(|status| status.semi_sync.as_ref()).and_then(membership),
             secrets,
             pods: pods.clone(),
-            maintenance: outcome.as_ref().ok().cloned().unwrap_or_default(),
+            maintenance: outcome.as_ref().ok().cloned().unwrap_or_else(|| {
+                let spec = &cluster.spec;
+                let entries = spec.maintenance.chunks(1);
+                let valid = entries.flat_map(|it| under_maintenance(it, &BTreeMap::new(), spec.port, Timestamp::now()));
+                valid.flatten().collect()
+            }),
             registered,
             recoveries: self.inputs.acts.borrow().clone().unwrap_or_default(),
             has_proxy_status: status

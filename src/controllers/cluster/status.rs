@@ -134,6 +134,10 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
     };
     if let Some(view) = &input.view {
         render_view(&mut status, view, previous, now);
+        for server in &mut status.servers {
+            let had_tls = previous.servers.iter().any(|it| it.tls && it.address == server.address);
+            server.tls = (server.tls || had_tls) && view.tls_verified.reason != "Disabled";
+        }
         status.quarantined = quarantine::render(input, view, &previous.quarantined, previous.rebuilt.as_deref());
     }
     if without_instances(input).is_some() {
@@ -251,6 +255,7 @@ fn server(view: &ServerView) -> ServerStatus {
         zone: view.zone.clone(),
         region: view.region.clone(),
         state: format!("{:?}", view.state),
+        tls: view.tls,
         problems,
     }
 }

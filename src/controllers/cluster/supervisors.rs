@@ -17,7 +17,10 @@ use crate::{
             mysql_cluster::Controller,
         },
         failover::orphans::Orphans,
-        model::resources::{ClusterResources, Objects},
+        model::{
+            desired::Desired,
+            resources::{ClusterResources, Objects},
+        },
         shared::{Shared, remote, shards},
         tasks::{Task, spawn},
     },
@@ -35,9 +38,11 @@ use crate::{
 const METRICS_LINGER: Duration = Duration::from_secs(1);
 
 /// Existing cluster and its supervisor task.
-struct Supervised {
+pub(super) struct Supervised {
     uid: Option<String>,
-    resources: watch::Sender<ClusterResources>,
+    /// The last valid version, without what later rejected versions have turned off.
+    valid: Option<Arc<Desired>>,
+    pub(super) resources: watch::Sender<ClusterResources>,
     task: Option<Task>,
 }
 
@@ -164,20 +169,13 @@ impl Supervisor<'_> {
                     report_validity(self.shared, &key, None);
                 }
                 let uid = Some(desired.uid.clone());
-                let desired = Arc::new(*desired);
-                self.entry(&key, uid).resources.send_modify(|resources| {
-                    resources.desired = Some(desired);
-                    resources.refusal = None;
-                });
+                self.entry(&key, uid).accept(Arc::new(*desired));
             }
             Change::Invalid(refusal) => {
                 if self.monitors(&key) {
                     report_validity(self.shared, &key, Some(&refusal));
                 }
-                self.entry(&key, None).resources.send_modify(|resources| {
-                    resources.desired = resources.desired.take().filter(|_| !refusal.stop);
-                    resources.refusal = Some(refusal);
-                });
+                self.entry(&key, None).refuse(refusal);
             }
         }
         let resources = self.clusters.get(&key).map(|entry| entry.resources.borrow().clone());
@@ -207,10 +205,7 @@ impl Supervisor<'_> {
         }
         self.orphans.remove(key);
         let objects = self.objects.get(key).cloned().unwrap_or_default();
-        let entry = self.clusters.entry(key.clone()).or_insert_with(|| {
-            let resources = ClusterResources { objects, ..ClusterResources::default() };
-            Supervised { uid: None, resources: watch::Sender::new(resources), task: None }
-        });
+        let entry = self.clusters.entry(key.clone()).or_insert_with(|| Supervised::new(objects));
         entry.uid = uid.or(entry.uid.take());
         if self.started && entry.task.is_none() {
             entry.start(self.shared, key);
@@ -220,6 +215,28 @@ impl Supervisor<'_> {
 }
 
 impl Supervised {
+    pub(super) fn new(objects: Objects) -> Self {
+        let resources = ClusterResources { objects, ..ClusterResources::default() };
+        Self { uid: None, valid: None, resources: watch::Sender::new(resources), task: None }
+    }
+
+    pub(super) fn accept(&mut self, desired: Arc<Desired>) {
+        self.valid = Some(Arc::clone(&desired));
+        self.resources.send_modify(|resources| (resources.desired, resources.refusal) = (Some(desired), None));
+    }
+
+    pub(super) fn refuse(&mut self, refusal: Refusal) {
+        self.valid.take_if(|_| refusal.stop);
+        self.resources.send_modify(|resources| {
+            resources.desired = match (&self.valid, &refusal.off) {
+                (None, _) => None,
+                (Some(valid), Some(off)) => Some(off.apply(valid)),
+                (Some(_), None) => resources.desired.take(),
+            };
+            resources.refusal = Some(refusal);
+        });
+    }
+
     fn start(&mut self, shared: &Shared, key: &ClusterKey) {
         let (process, cluster, resources) = (shared.clone(), key.clone(), self.resources.subscribe());
         let term = move |term| run_term(term, process.clone(), cluster.clone(), resources.clone());

@@ -23,7 +23,7 @@ use crate::{
         failover::records::{membership::membership, rebuild},
         hooks::spec as hook_spec,
         instances::members,
-        model::{key_of, routes::ExternalRoutes},
+        model::{connect::SessionState, key_of, routes::ExternalRoutes},
         quarantine::export_job,
     },
     core::model::{
@@ -187,7 +187,7 @@ pub(crate) fn validate(
         uid: cluster.uid().unwrap_or_default(),
         generation: cluster.metadata.generation,
         domain: spec.domain.clone(),
-        connect: connect(spec, secrets, pods, &policy.discovery.networks)?,
+        connect: connect(cluster, secrets, pods, &policy.discovery.networks)?,
         policy,
         invalid_name: names::invalid_in(spec),
         instances_problem: members::problem(cluster),
@@ -256,10 +256,9 @@ fn discovery(spec: &MysqlClusterSpec) -> Result<Discovery, Invalid> {
 }
 
 fn verification(tls: &wire::Tls) -> Verification {
-    match tls.mode {
+    match tls.effective_mode() {
         wire::TlsMode::Disabled => Verification::NoTls,
         wire::TlsMode::VerifyCA | wire::TlsMode::VerifyIdentity => Verification::Verified,
-        wire::TlsMode::Preferred | wire::TlsMode::Required if tls.ca_secret_name.is_some() => Verification::CaNotUsed,
         wire::TlsMode::Preferred | wire::TlsMode::Required => Verification::Unverified,
     }
 }
@@ -321,12 +320,12 @@ pub(crate) fn account(secret: &Loaded) -> Result<Account, SecretError> {
 }
 
 fn connect(
-    spec: &MysqlClusterSpec,
+    cluster: &MysqlCluster,
     secrets: &Secrets,
     pods: &BTreeMap<ServerAddr, PodServer>,
     networks: &[Network],
 ) -> Result<Connect, SecretError> {
-    let credentials = &secrets.credentials;
+    let (spec, credentials) = (&cluster.spec, &secrets.credentials);
     let replication = match credentials.text_opt("replication-username")? {
         Some(user) => {
             Some(Account { user: user.expose_secret().to_owned(), password: credentials.text("replication-password")? })
@@ -347,7 +346,8 @@ fn connect(
         account: account(credentials)?,
         account_before: None,
         replication,
-        tls_mode: spec.tls.mode,
+        tls_mode: spec.tls.effective_mode(),
+        learned: SessionState::of(cluster),
         ca: secrets.ca.as_ref().map(|secret| secret.bytes("ca.crt").map(Pem)).transpose()?,
         client,
         tls_names: names.collect(),

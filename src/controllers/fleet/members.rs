@@ -1,7 +1,7 @@
 //! Creates, updates and deletes the `MysqlCluster` objects of one fleet.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher, RandomState},
 };
 
@@ -17,9 +17,11 @@ use serde_json::{
 };
 
 use crate::{
+    controllers::model::off::{off_value, switched_off},
     core::{
         fleet::{Details, Listed, Seed},
         model::id::ClusterKey,
+        report::reason::Reason,
     },
     k8s::{
         cache,
@@ -30,6 +32,10 @@ use crate::{
 
 /// Field manager for the fields that a fleet sets. Fields that users add to a cluster keep their own manager.
 const MANAGER: &str = "baton-fleet";
+/// Field manager for the switches that a fleet turns off in a cluster whose manifest it cannot apply.
+const OFF_MANAGER: &str = "baton-fleet-off";
+/// Label of a cluster in which [`OFF_MANAGER`] owns fields.
+const LABEL_OFF: &str = "mysql.baton.dev/turned-off";
 /// Spec fields that a template must not set, because the inventory determines them.
 const INVENTORY_FIELDS: [&str; 4] = ["clusterName", "domain", "servers", "podSelector"];
 
@@ -50,6 +56,12 @@ pub struct Member {
     pub(super) unprotected: Option<String>,
     /// The message with which the operator has rejected the object.
     pub(super) rejection: Option<String>,
+    /// Whether deleting the object would delete routes to a primary that may take writes.
+    pub(super) routes_writes: bool,
+    /// The switches that are off in the spec.
+    off: BTreeSet<&'static str>,
+    /// The object has [`LABEL_OFF`].
+    is_turned_off: bool,
     generation: Option<i64>,
     /// UID and `resourceVersion` at the time of the read.
     pub(super) read: (Option<String>, Option<String>),
@@ -62,7 +74,17 @@ struct Summary {
     #[serde(deserialize_with = "cache::lean_metadata")]
     metadata: ObjectMeta,
     #[serde(default)]
+    spec: SpecSummary,
+    #[serde(default)]
     status: Value,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct SpecSummary {
+    paused: Value,
+    failover: Value,
+    routing: Value,
 }
 
 /// The manifest of one cluster, as text.
@@ -108,7 +130,17 @@ impl Members {
         let is_current = object.status["observedGeneration"].as_i64() == object.metadata.generation;
         let is_rejected = is_current && field("Stalled", "reason").is_some_and(|it| REJECTIONS.contains(&it));
         let reason = field("FailoverReady", "reason").unwrap_or("Observing");
+        let SpecSummary { paused, failover, routing } = &object.spec;
+        let has_service = ["primaryService", "replicaService"].iter().any(|name| routing[name].is_string());
+        let responds = object.status["servers"].as_array().into_iter().flatten().any(|it| it["state"] == "Answering");
+        // A primary that rejects Baton, or that only Baton cannot reach, may still serve its clients.
+        let takes_no_writes = field("Writable", "reason").is_some_and(|reason| {
+            reason == "ReadOnly" || !responds && (reason == "NoPrimary" || Reason::Unreachable.is(reason))
+        });
         Member {
+            routes_writes: (has_service || routing["deleteWhenPruned"] == true) && !takes_no_writes,
+            off: switched_off(&json!({ "paused": paused, "failover": failover })),
+            is_turned_off: object.labels().contains_key(LABEL_OFF),
             unprotected: (!is_true("FailoverReady")).then(|| reason.to_owned()),
             rejection: field("Stalled", "message").filter(|_| is_rejected).map(str::to_owned),
             ours: object.labels().get(LABEL_FLEET) == Some(&self.fleet),
@@ -182,6 +214,37 @@ impl Members {
         let applied = call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(text))).await?;
         self.applied.insert(name.to_owned(), (manifest.hash, applied.metadata.generation));
         Ok(true)
+    }
+
+    /// Turns `switches` off in a cluster whose manifest cannot be applied, and changes nothing else.
+    pub(super) async fn turn_off(
+        &self,
+        name: &str,
+        existing: &Member,
+        switches: &BTreeSet<&'static str>,
+    ) -> Result<(), CallError> {
+        if switches.is_subset(&existing.off) {
+            return Ok(());
+        }
+        let mut fields = json!({ "metadata": { "labels": { LABEL_OFF: "true" } } });
+        // An apply removes the fields that it no longer lists, which would turn them on.
+        for switch in switches.iter().chain(existing.off.iter().filter(|_| existing.is_turned_off)) {
+            let field = switch.split('/').skip(1).fold(&mut fields["spec"], |parent, name| &mut parent[name]);
+            *field = off_value(switch);
+        }
+        self.apply_switches(name, existing, fields).await
+    }
+
+    /// Gives up the fields of [`Members::turn_off`], once the cluster's manifest has been applied again.
+    pub(super) async fn release(&self, name: &str, existing: &Member) -> Result<(), CallError> {
+        if existing.is_turned_off { self.apply_switches(name, existing, json!({})).await } else { Ok(()) }
+    }
+
+    async fn apply_switches(&self, name: &str, existing: &Member, mut fields: Value) -> Result<(), CallError> {
+        (fields["apiVersion"], fields["kind"]) = (json!(format!("{GROUP}/{VERSION}")), json!("MysqlCluster"));
+        (fields["metadata"]["name"], fields["metadata"]["uid"]) = (json!(name), json!(existing.read.0));
+        let params = PatchParams::apply(OFF_MANAGER).force();
+        call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(fields))).await.map(drop)
     }
 
     /// Deletes a `MysqlCluster`, unless it has changed since it was read.

@@ -1,9 +1,10 @@
 //! Reconciles the MysqlCluster objects of one fleet with its inventory: validates the template, reads the inventory,
 //! applies and prunes the clusters, and writes the status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::Api;
+use secrecy::SecretString;
 
 use super::{source, template};
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
         shared::Shared,
     },
     core::{
-        fleet::{Inventory, Problems, Reader, decide_pruning},
+        fleet::{Inventory, PROBLEMS_MAX, Problems, Reader, decide_pruning},
         model::{id::ClusterKey, time::Mono},
         report::reason::Reason,
     },
@@ -61,19 +62,20 @@ impl FleetController {
     /// Reads the inventory and brings the clusters in line with it. A failure restarts the pruning delay.
     async fn sync(&mut self, fleet: &Fleet) -> Result<SyncResult, SyncResult> {
         let missing = std::mem::take(&mut self.missing);
-        validate(fleet).map_err(|problem| failure("InvalidTemplate", problem))?;
-
-        let source = fleet.source(&self.shared.client).await;
-        let source = source.map_err(|error| failure(error.category(), error.to_string()))?;
-        let secrets = source.secrets();
-        let reader = Reader::keeping(template::variables(&fleet.parse_template()));
-        let inventory = source::read(source, fleet.single_page(), reader).await.map_err(|error| {
-            failure(Reason::SourceFailed.name(), format!("failed to read the inventory: {error}")).redacted(&secrets)
-        })?;
+        let (inventory, secrets) = match (validate(fleet), self.read(fleet).await) {
+            (Ok(()), Ok(read)) => read,
+            (Ok(()), Err(failed)) => return Err(self.fail(fleet, &Inventory::default(), failed).await),
+            (Err(problem), read) => {
+                let inventory = read.map(|(inventory, _)| inventory).unwrap_or_default();
+                return Err(self.fail(fleet, &inventory, failure("InvalidTemplate", problem)).await);
+            }
+        };
         let existing = self.members.all().await;
         let existing = existing.map_err(|error| failure(Reason::ApiUnavailable.name(), error.to_string()))?;
 
-        let mut problems = self.apply(fleet, &inventory, &existing).await;
+        let (mut problems, applied) = self.apply(fleet, &inventory, &existing).await;
+        let unchanged = existing.iter().filter(|(name, _)| !applied.contains(*name));
+        self.turn_off(fleet, &inventory, unchanged).await.into_iter().for_each(|problem| problems.push(problem));
         let missing = self.prune(fleet, &inventory, &existing, &missing, &mut problems).await;
         let member = |name| existing.get(name).filter(|member| member.ours);
         let members: Vec<_> = inventory.clusters.keys().map(|name| (name, member(name))).collect();
@@ -82,6 +84,7 @@ impl FleetController {
         let unprotected = members.iter().filter_map(|(name, member)| {
             Some(format!("{name}: {}", member.map_or(Some("Observing"), |it| it.unprotected.as_deref())?))
         });
+        let kept = kept_for_routes(fleet, &inventory, &existing);
         let found = SyncResult {
             ready: members.iter().filter(|(_, member)| member.is_some_and(|it| it.ready)).count(),
             unprotected: unprotected.collect(),
@@ -89,15 +92,64 @@ impl FleetController {
             missing,
             reason: if problems.count() == 0 { "InStep" } else { "Incomplete" },
             problems: problems.into_lines(),
-            warnings: inventory.warnings,
+            warnings: inventory.warnings.into_iter().chain(kept).collect(),
         };
         Ok(found.redacted(&secrets))
     }
 
-    /// Creates or updates the clusters that the inventory lists.
-    async fn apply(&mut self, fleet: &Fleet, inventory: &Inventory, existing: &BTreeMap<String, Member>) -> Problems {
+    /// Returns the inventory, and the secrets of its source.
+    async fn read(&self, fleet: &Fleet) -> Result<(Inventory, Vec<SecretString>), SyncResult> {
+        let source = fleet.source(&self.shared.client).await;
+        let source = source.map_err(|error| failure(error.category(), error.to_string()))?;
+        let secrets = source.secrets();
+        let reader = Reader::keeping(template::variables(&fleet.parse_template()));
+        let inventory = source::read(source, fleet.single_page(), reader).await.map_err(|error| {
+            failure(Reason::SourceFailed.name(), format!("failed to read the inventory: {error}")).redacted(&secrets)
+        })?;
+        Ok((inventory, secrets))
+    }
+
+    /// Ends a reconciliation that can apply no manifest. The switches are still turned off.
+    async fn fail(&self, fleet: &Fleet, inventory: &Inventory, mut failed: SyncResult) -> SyncResult {
+        if !template::Switches::of(fleet.parse_template()).is_empty() {
+            match self.members.all().await {
+                Ok(existing) => failed.problems.extend(self.turn_off(fleet, inventory, existing.iter()).await),
+                Err(error) => failed.problems.push(error.to_string()),
+            }
+        }
+        failed
+    }
+
+    /// Turns off what the template and the inventory turn off, in the fleet's clusters that are otherwise `unchanged`.
+    /// Returns the first failure.
+    async fn turn_off(
+        &self,
+        fleet: &Fleet,
+        inventory: &Inventory,
+        unchanged: impl Iterator<Item = (&String, &Member)>,
+    ) -> Option<String> {
+        let (given, mut problem) = (template::Switches::of(fleet.parse_template()), None);
+        for (name, member) in unchanged {
+            let switches = given.off(inventory.switches.get(name));
+            if member.ours
+                && self.shared.leads()
+                && let Err(error) = self.members.turn_off(name, member, &switches).await
+            {
+                problem.get_or_insert(format!("MysqlCluster {name} was not turned off: {error}"));
+            }
+        }
+        problem
+    }
+
+    /// Creates or updates the clusters that the inventory lists. Also returns the names of those that are up to date.
+    async fn apply(
+        &mut self,
+        fleet: &Fleet,
+        inventory: &Inventory,
+        existing: &BTreeMap<String, Member>,
+    ) -> (Problems, BTreeSet<String>) {
         let ClusterKey { namespace, name: fleet_name } = fleet.key();
-        let mut problems = Problems::of(inventory);
+        let (mut problems, mut current) = (Problems::of(inventory), BTreeSet::new());
         for (name, listed) in &inventory.clusters {
             let member = existing.get(name);
             if member.is_some_and(|member| !member.ours) {
@@ -116,14 +168,17 @@ impl FleetController {
                 let applied = async {
                     let template = template::render(fleet.parse_template(), name, listed, details)?;
                     let manifest = self.members.manifest(name, (listed, details), template, member);
-                    self.members.send(name, manifest, member).await.map_err(|error| error.to_string())
+                    self.members.send(name, manifest, member).await.map_err(|error| error.to_string())?;
+                    let Some(member) = member else { return Ok(()) };
+                    self.members.release(name, member).await.map_err(|error| error.to_string())
                 };
-                if let Err(error) = applied.await {
-                    problems.push(format!("MysqlCluster {name}: {error}"));
+                match applied.await {
+                    Ok(()) => drop(current.insert(name.clone())),
+                    Err(error) => problems.push(format!("MysqlCluster {name}: {error}")),
                 }
             }
         }
-        problems
+        (problems, current)
     }
 
     /// Deletes the fleet's clusters that the inventory no longer lists, as far as `spec.prune` allows. Returns the number
@@ -141,9 +196,11 @@ impl FleetController {
         let plan =
             decide_pruning(inventory, &present, missing, problems.count(), &fleet.prune(), self.shared.clock.now());
         self.missing = plan.missing;
+        // The delay starts when the writes end, so that a short outage of the primary does not cost its routes.
+        self.missing.retain(|name, _| existing.get(name).is_some_and(|member| !member.routes_writes));
         let mut remaining = present.keys().filter(|name| !inventory.clusters.contains_key(*name)).count();
         for (name, member) in plan.remove.iter().filter_map(|name| Some((name, existing.get(name)?))) {
-            if member.recovering {
+            if member.recovering || member.routes_writes {
                 continue;
             }
             match self.fleets.is_current(fleet).await {
@@ -191,6 +248,20 @@ impl FleetController {
     }
 }
 
+/// Returns the warning about the unlisted clusters that are not pruned because of their routes.
+fn kept_for_routes(fleet: &Fleet, inventory: &Inventory, existing: &BTreeMap<String, Member>) -> Option<String> {
+    fleet.prune().after_ms?;
+    let unlisted = existing.iter().filter(|(name, member)| member.ours && !inventory.clusters.contains_key(*name));
+    let kept = unlisted.filter(|(_, member)| member.routes_writes).map(|(name, _)| name.as_str());
+    let names = kept.take(PROBLEMS_MAX).collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "not pruned, because their routes lead to a primary that may take writes: {names}; list them again, shut \
+             their servers down, or delete the MysqlClusters"
+        )
+    })
+}
+
 fn validate(fleet: &Fleet) -> Result<(), String> {
     if let Some(excess) = fleet.excess() {
         return Err(excess.to_owned());
@@ -223,3 +294,6 @@ fn log(fleet: &Fleet, found: &SyncResult) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
 
 use crate::{
+    controllers::model::off::{SWITCHES, off_value},
     core::{
         failover::hook::variables::{USER_PREFIX, variable_name},
         fleet::{Details, Listed},
@@ -57,6 +58,34 @@ pub(super) fn render(
         domains.extend(details.other_domains.iter().map(|domain| json!(domain)));
     }
     Ok(template)
+}
+
+/// The values that a template has for the fields that can turn Baton off.
+pub(super) struct Switches(Vec<(&'static str, Value)>);
+
+impl Switches {
+    pub(super) fn of(template: Map<String, Value>) -> Self {
+        let template = Value::Object(template);
+        let value = |switch| template.pointer(switch).filter(|it| it.is_string() || it.is_boolean()).cloned();
+        Self(SWITCHES.into_iter().filter_map(|switch| Some((switch, value(switch)?))).collect())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the switches that are off for a cluster, in the template itself or with any of the columns' `values`.
+    pub(super) fn off(&self, values: Option<&BTreeSet<(String, String)>>) -> BTreeSet<&'static str> {
+        let is_off = |(switch, given): &&(&str, Value)| {
+            let (path, off) = (switch.trim_start_matches('/').replace('/', "."), off_value(switch));
+            *given == off
+                || values.into_iter().flatten().any(|(column, value)| {
+                    let mut filled = given.clone();
+                    fill(&path, &mut filled, &[(variable_name(column), value.as_str())].into()).is_ok() && filled == off
+                })
+        };
+        self.0.iter().filter(is_off).map(|(switch, _)| *switch).collect()
+    }
 }
 
 /// Returns the port of all listed servers, on which further replicas are then sought. It is also the port of the

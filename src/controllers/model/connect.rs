@@ -6,12 +6,16 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::{
     core::{
+        diagnose::discovery::SERVERS_MAX,
         instances::protocol::{CloneRequest, Password},
-        model::{id::ServerAddr, network::Network},
+        model::{
+            id::ServerAddr,
+            network::{Admitted, Network},
+        },
         report::redact::{redact, unlike_user},
     },
-    mysql::options::{self, Networks, Options, Queries, Tls, TlsMode},
-    v1alpha1::mysql_cluster as wire,
+    mysql::options::{self, Learned, Networks, Options, Queries, Tls, TlsMode},
+    v1alpha1::{MysqlCluster, mysql_cluster as wire},
 };
 
 /// Timeout for connecting to a MySQL server, in milliseconds.
@@ -36,6 +40,33 @@ impl std::fmt::Debug for Pem {
     }
 }
 
+/// The state that all sessions of one cluster share.
+#[derive(Debug, Clone, Default)]
+pub struct SessionState {
+    /// The servers that have had TLS.
+    pub(crate) had_tls: Learned<BTreeSet<ServerAddr>>,
+    admitted: Learned<Option<Admitted>>,
+}
+
+impl SessionState {
+    pub(crate) fn of(cluster: &MysqlCluster) -> Self {
+        let state = Self::default();
+        state.restore(cluster);
+        state
+    }
+
+    /// Adds the servers that have had TLS according to the status. `tls.mode: Disabled` forgets all of them.
+    pub(crate) fn restore(&self, cluster: &MysqlCluster) {
+        let (mut had_tls, is_disabled) = (self.had_tls.lock(), cluster.spec.tls.mode == wire::TlsMode::Disabled);
+        // The addresses of deleted pods accumulate.
+        if is_disabled || had_tls.len() > 2 * SERVERS_MAX {
+            had_tls.clear();
+        }
+        let servers = cluster.status.iter().flat_map(|status| &status.servers).filter(|it| it.tls && !is_disabled);
+        had_tls.extend(servers.filter_map(|server| server.address.parse::<ServerAddr>().ok()));
+    }
+}
+
 /// Connection settings for the servers of a cluster.
 #[derive(Debug, Clone)]
 pub struct Connect {
@@ -47,6 +78,8 @@ pub struct Connect {
     pub replication: Option<Account>,
     /// TLS mode.
     pub tls_mode: wire::TlsMode,
+    /// The state that the sessions share.
+    pub learned: SessionState,
     /// CA certificates.
     pub ca: Option<Pem>,
     /// Client certificate and private key.
@@ -82,7 +115,9 @@ impl Connect {
             donor: server.to_string(),
             user: user.to_owned(),
             password: Password(password.to_owned()),
-            require_tls: verifies || self.tls_mode == wire::TlsMode::Required,
+            require_tls: verifies
+                || self.tls_mode == wire::TlsMode::Required
+                || self.learned.had_tls.lock().contains(server),
             ca: self.ca.as_ref().filter(|_| verifies).map(|ca| String::from_utf8_lossy(&ca.0).into_owned()),
             tls_name: self.tls_names.get(server).cloned(),
             inherited: None,
@@ -101,17 +136,23 @@ impl Connect {
 
 /// Converts the connection settings of the spec into MySQL session options.
 pub(crate) fn session_options(connect: &Connect) -> Options {
+    let mut tls = Tls::new(
+        tls_mode(connect.tls_mode),
+        connect.ca.as_ref().map(pem),
+        connect.client.as_ref().map(|(certificate, key)| (pem(certificate), pem(key))),
+        connect.tls_names.clone(),
+    );
+    tls.had_tls = connect.learned.had_tls.clone();
     Options {
         operator: account(&connect.account),
         operator_before: connect.account_before.as_ref().map(account),
         replication: connect.replication.as_ref().map(account),
-        tls: Tls::new(
-            tls_mode(connect.tls_mode),
-            connect.ca.as_ref().map(pem),
-            connect.client.as_ref().map(|(certificate, key)| (pem(certificate), pem(key))),
-            connect.tls_names.clone(),
-        ),
-        networks: Networks { allowed: connect.networks.clone(), exempt_hosts: connect.exempt_hosts.clone() },
+        tls,
+        networks: Networks {
+            allowed: connect.networks.clone(),
+            exempt_hosts: connect.exempt_hosts.clone(),
+            admitted: connect.learned.admitted.clone(),
+        },
         queries: queries(connect),
         read_replica_hosts: connect.read_replica_hosts,
         keeps_semi_sync: connect.keeps_semi_sync,

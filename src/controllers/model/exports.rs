@@ -1,10 +1,11 @@
 //! The settings and the progress of an export of errant transactions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     core::model::id::ServerAddr,
-    v1alpha1::mysql_cluster::{S3Export, Tls},
+    mysql::options::Learned,
+    v1alpha1::mysql_cluster::{S3Export, Tls, TlsMode},
 };
 
 /// Destination of an export.
@@ -26,6 +27,17 @@ pub struct ExportSettings {
     pub(in crate::controllers) tls: Tls,
     /// Host names for certificate verification, for servers that are addressed by IP.
     pub(in crate::controllers) names: BTreeMap<ServerAddr, String>,
+    pub(in crate::controllers) had_tls: Learned<BTreeSet<ServerAddr>>,
+}
+
+impl ExportSettings {
+    /// Returns the TLS mode of the Job, which cannot know whether `server` has had TLS.
+    pub(in crate::controllers) fn tls_mode(&self, server: &ServerAddr) -> TlsMode {
+        match self.tls.mode {
+            TlsMode::Preferred if self.had_tls.lock().contains(server) => TlsMode::Required,
+            mode => mode,
+        }
+    }
 }
 
 /// Progress of an export of errant transactions.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Problem, desired::Desired};
+use super::{Problem, desired::Desired, off::Off};
 use crate::{
     core::report::reason::Reason,
     v1alpha1::{MysqlFailover, MysqlOperation, MysqlRegistrationSpec, MysqlSwitchover, mysql_registration::AuditEntry},
@@ -74,4 +74,6 @@ pub struct Refusal {
     /// Audit entries from the cluster's `MysqlRegistration`. The audit trail includes them even while the cluster is
     /// rejected.
     pub changes: Vec<AuditEntry>,
+    /// The actions that the rejected version turns off. `None` if that is unknown.
+    pub off: Option<Off>,
 }

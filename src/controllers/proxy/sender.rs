@@ -90,7 +90,7 @@ fn assignment(proxies: &Proxies, target: &Target) -> Assignment {
         primary: target.primary.as_ref().map(server),
         keeps_primary: !target.is_known,
         next: target.next.as_ref().filter(|_| holding.is_some()).map(server),
-        readers: target.readers(desired.policy.reading.min > 0).map(|all| all.into_iter().map(server).collect()),
+        readers: target.readers(desired.policy.reading.uses_primary).map(|all| all.into_iter().map(server).collect()),
         failed: target.replicas.iter().flat_map(|replicas| &replicas.failed).cloned().collect(),
         hold: holding.map_or(Hold::None, |holding| holding.hold),
         hold_ms: holding.map_or(0, |holding| left_ms(holding.until)),

@@ -110,6 +110,7 @@ pub fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServe
         target: spec.failover.export.as_ref().map_or_else(own_volumes, Target::of)?,
         credentials: spec.credentials.secret_name.clone(),
         tls: spec.tls.clone(),
+        had_tls: Default::default(),
         names: names.collect(),
     })
 }
@@ -194,7 +195,7 @@ impl Export {
             text("BATON_FOLDER", FOLDER),
             text("BATON_FILE", &self.file),
             text("BATON_DEADLINE_SECONDS", PROGRAM_DEADLINE_S.to_string()),
-            text("BATON_TLS_MODE", format!("{:?}", config.tls.mode)),
+            text("BATON_TLS_MODE", format!("{:?}", config.tls_mode(&entry.server))),
             secret("BATON_USERNAME", &config.credentials, "username"),
             secret("BATON_PASSWORD", &config.credentials, "password"),
         ];
@@ -255,6 +256,7 @@ mod tests {
             target,
             credentials: "shop".to_owned(),
             tls: mysql_cluster::Tls::default(),
+            had_tls: Default::default(),
             names: BTreeMap::new(),
         }
     }

@@ -212,7 +212,7 @@ pub(crate) mod tests {
         let problem = Problem { category: "InvalidSpec".to_owned(), message: String::new() };
         let (cluster_name, changes) =
             (key.name.clone(), vec![AuditEntry::new(Timestamp::now(), "pause", None, "ann", "")]);
-        let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: false, changes });
+        let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: false, changes, off: None });
         backend.registry.refuse(&key, Some(ClusterResources { refusal, ..ClusterResources::default() }));
         assert_eq!(Source::all(&backend).await[0].registered.changes.len(), 1, "the web page shows the audit entry");
         let request = Request::get("/api/audit").body(Body::empty()).unwrap();

@@ -48,15 +48,13 @@ async fn no_query_publishes_a_password() {
 }
 
 #[tokio::test]
-async fn a_tls_fallback_and_an_unused_ca_are_reported() {
+async fn a_tls_fallback_is_reported() {
     // This server has no certificate.
     let site = Site::start("tls-fallback", Options { replicas: 0, ..three(Series::MariaDb1011, &[]) }).await;
-    site.set_secret(json!({ "username": "baton", "password": "baton", "ca.crt": include_str!("../other-ca.crt") }))
-        .await;
-    site.watch(json!({ "tls": { "caSecretName": "accounts" } })).await;
+    site.watch(json!({})).await;
     let found = site.fixture.condition("shop", "TlsVerified", "False", "Plaintext").await;
-    assert_mentions(&found, &[&site.addr(0), "the server does not support TLS", "tls.caSecretName is ignored"]);
-    assert_mentions(&site.doctor(), &["warning Plaintext", "warning UnlimitedDiscovery"]);
+    assert_mentions(&found, &[&site.addr(0), "the server does not support TLS"]);
+    assert_mentions(&site.doctor(), &["warning Plaintext"]);
     site.watch(json!({ "tls": { "mode": "Disabled" } })).await;
     site.fixture.condition("shop", "TlsVerified", "False", "Disabled").await;
 }
@@ -88,7 +86,24 @@ async fn invalid_names_and_networks_are_refused_with_a_condition() {
         .await;
     site.watch(json!({ "tls": { "mode": "Required", "caSecretName": "accounts" } })).await;
     site.fixture.condition("shop", "Stalled", "False", "Served").await;
-    site.fixture.condition("shop", "TlsVerified", "False", "CaNotUsed").await;
+    let refused = async || site.status().await["servers"][0]["state"] == "Unreachable";
+    site.fixture.until("the certificate of another CA is refused", refused).await;
+}
+
+#[tokio::test]
+async fn replica_in_another_network_is_named_and_not_probed() {
+    let mut site = Site::start("other-network", Options { replicas: 0, ..three(Series::Mysql84, &[]) }).await;
+    site.watch(json!({})).await;
+    site.fixture.condition("shop", "Writable", "True", "Writable").await;
+    let had_tls = async || site.status().await["servers"][0]["tls"] == true;
+    site.fixture.until("the status records TLS", had_tls).await;
+    let late = site.add(Series::Mysql84, &[]).await;
+    site.follow(late, 0, "").await;
+    site.change(late, "SOURCE_BIND='127.0.9.1'").await;
+    let named = async || site.status().await["servers"][0]["problems"].to_string().contains("not probed: 127.0.9.1:");
+    site.fixture.until("the replica is named", named).await;
+    let servers = site.status().await["servers"].clone();
+    assert!(servers.as_array().unwrap().iter().all(|it| !it["address"].to_string().contains("127.0.9.")), "{servers}");
 }
 
 #[tokio::test]

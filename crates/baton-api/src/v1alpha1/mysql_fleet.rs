@@ -163,6 +163,7 @@ pub struct Seed {
 #[serde(rename_all = "camelCase")]
 pub struct Prune {
     /// Time for which a cluster must be missing from the inventory before its MysqlCluster is deleted, for example 24h.
+    /// For a cluster with Services or routing.deleteWhenPruned, the time counts only while its primary takes no writes.
     /// Default: never delete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Duration>,
@@ -220,7 +221,8 @@ pub struct MysqlFleetStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
 
-    /// Parts of the inventory that were ignored or guessed, such as unknown columns. They do not affect Ready.
+    /// Parts of the inventory that were ignored or guessed, such as unknown columns, and clusters that are not pruned
+    /// because they take writes. They do not affect Ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 

@@ -147,34 +147,41 @@ fn discovery(file: &File, report: &mut ReportBuilder) -> Discovery {
     Discovery { from, ignore, ..Discovery::default() }
 }
 
+/// The bundle of the system's certificate authorities on Debian, Ubuntu and Alpine.
+const SYSTEM_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
+
 fn tls(file: &File, options: &Options, report: &mut ReportBuilder) -> Tls {
     let ca = file.text("MySQLTopologySSLCAFile");
-    if !file.flag("MySQLTopologyUseMutualTLS") {
-        if ca.is_some() {
-            report.note(
-                "MySQLTopologySSLCAFile",
-                "tls.mode Preferred does not verify certificates; once all servers have TLS, set VerifyIdentity",
-            );
+    let (is_mutual, verifies) = (file.flag("MySQLTopologyUseMutualTLS"), !file.flag("MySQLTopologySSLSkipVerify"));
+    // Mixed TLS is on unless the file turns it off.
+    let is_mixed = file.flag("MySQLTopologyUseMixedTLS") || !file.given().contains("MySQLTopologyUseMixedTLS");
+    if !is_mutual {
+        if !(is_mixed && verifies && ca.is_some()) {
+            return Tls::default();
         }
-        return Tls::default();
+        report.note(
+            "MySQLTopologySSLCAFile",
+            "orchestrator used TLS only with servers that require it, but Baton verifies every server against this CA; \
+             remove spec.tls if some server has no certificate",
+        );
     }
     let namespace = options.namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
     let mut create_secret = |kind: &str, name: &str, files: String| {
         report.next.push(format!("kubectl create secret {kind} {name}{namespace} {files}"));
         name.to_owned()
     };
-    let verified = ca.filter(|_| !file.flag("MySQLTopologySSLSkipVerify"));
+    let verified = verifies.then(|| ca.map_or_else(|| SYSTEM_CAS.to_owned(), |ca| ca.to_string()));
     let ca_secret_name =
         verified.map(|ca| create_secret("generic", "baton-mysql-ca", format!("--from-file=ca.crt={ca}")));
     let client = file.text("MySQLTopologySSLCertFile").zip(file.text("MySQLTopologySSLPrivateKeyFile"));
     let client_secret_name =
         client.map(|(cert, key)| create_secret("tls", "baton-mysql-client", format!("--cert={cert} --key={key}")));
     let mode = if ca_secret_name.is_some() { TlsMode::VerifyIdentity } else { TlsMode::Required };
-    if ca.is_none() && !file.flag("MySQLTopologySSLSkipVerify") {
+    if ca.is_none() && verifies {
         report.note(
             "MySQLTopologyUseMutualTLS",
-            "orchestrator verified server certificates against the system CAs, but these manifests do not verify \
-             them; set tls.caSecretName and tls.mode VerifyIdentity",
+            "orchestrator verified server certificates against the system CAs; create the Secret baton-mysql-ca from \
+             the bundle of its host, which is /etc/pki/tls/certs/ca-bundle.crt on Red Hat",
         );
     }
     Tls { mode, ca_secret_name, client_secret_name }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use crate::model::{
     durability::Durability,
     id::ServerAddr,
-    observation::{Channel, Downstream, Observation},
+    observation::{Channel, Downstream, FailureKind, Observation},
     policy::{DiscoverFrom, Policy},
     snapshot::{Reach, ServerState, Snapshot},
     topology::Topology,
@@ -52,17 +52,42 @@ pub fn remembered<'a>(
     known.into_iter().filter(move |addr| follow && admitted(policy, addr)).take(SERVERS_MAX)
 }
 
-/// Whether discovery may add the address.
+/// Whether the spec allows a discovered server at the address.
 fn admitted(policy: &Policy, addr: &ServerAddr) -> bool {
     !policy.discovery.ignores(addr) && !policy.discovery.is_outside(addr)
 }
 
-/// The source and the replicas of a server that are not probed because they are outside `discovery.networks`.
+/// Whether the first contact with the cluster can end: the primary responds, and every server that a member reports
+/// has been probed. `found` is the result of [`found`].
+#[must_use]
+pub fn first_contact_is_complete(snapshot: &Snapshot, found: &[ServerAddr]) -> bool {
+    let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr));
+    snapshot.scope.admitted.is_none()
+        && found.is_empty()
+        && primary.is_some_and(|state| state.answering().is_some())
+        && snapshot.servers.values().all(|state| state.reach() != Reach::Unknown)
+}
+
+/// Whether the host is an IP address outside `discovery.networks`, or by default outside the subnets of the members.
+fn is_outside(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
+    match snapshot.scope.admitted.as_ref().filter(|_| policy.discovery.networks.is_empty()) {
+        Some(admitted) => addr.host().parse().is_ok_and(|ip| !admitted.allows(addr.host(), ip)),
+        None => policy.discovery.is_outside(addr),
+    }
+}
+
+/// The source and the replicas of a server to which Baton does not log in, because they are in other networks.
 pub fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> BTreeSet<ServerAddr> {
-    let limited = policy.discovery.follow && !policy.discovery.networks.is_empty();
-    let Some(seen) = snapshot.last(addr).filter(|_| limited) else { return BTreeSet::new() };
-    let named = sources(snapshot, policy, seen).into_iter().chain(replicas(snapshot, policy, addr, seen));
-    named.filter(|addr| policy.discovery.is_outside(addr) && !policy.discovery.ignores(addr)).collect()
+    let Some(seen) = snapshot.last(addr).filter(|_| policy.discovery.follow) else { return BTreeSet::new() };
+    let unknown = sources(snapshot, policy, seen).into_iter().chain(replicas(snapshot, policy, addr, seen));
+    let is_refused = |name: &ServerAddr| {
+        let failure = snapshot.servers.get(name).and_then(|state| state.failure.as_ref());
+        failure.is_some_and(|failure| failure.kind == FailureKind::Address) && snapshot.is_unadmitted_name(name)
+    };
+    let reported = seen.channels.iter().filter_map(|channel| channel.source.clone());
+    let reported = reported.chain(seen.downstream.iter().filter_map(|below| address(policy, below)));
+    let outside = unknown.filter(|addr| is_outside(snapshot, policy, addr)).chain(reported.filter(is_refused));
+    outside.filter(|addr| !policy.discovery.ignores(addr)).collect()
 }
 
 /// Whether discovery added the address before `discovery.networks` excluded it, and no server has responded there.
@@ -219,7 +244,7 @@ fn neighbors(snapshot: &Snapshot, policy: &Policy) -> BTreeSet<ServerAddr> {
     let named = answering.flat_map(|(addr, seen)| {
         sources(snapshot, policy, seen).into_iter().chain(replicas(snapshot, policy, addr, seen))
     });
-    named.filter(|addr| admitted(policy, addr)).collect()
+    named.filter(|addr| !policy.discovery.ignores(addr) && !is_outside(snapshot, policy, addr)).collect()
 }
 
 /// Returns the address of a server's source if Baton does not know it yet. Returns nothing if the server has several

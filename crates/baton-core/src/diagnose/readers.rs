@@ -1,7 +1,7 @@
 //! Chooses the replicas that serve reads. Hysteresis keeps a replica from flapping when its lag is near the limit or
 //! when it misses one probe.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use crate::{
     model::{
@@ -51,37 +51,57 @@ impl ReaderInputs<'_> {
         self.snapshot.servers.iter().filter(|(addr, _)| !self.excluded(addr))
     }
 
+    fn answering(&self, addr: &ServerAddr) -> Option<&Observation> {
+        self.snapshot.servers.get(addr)?.answering()
+    }
+
+    fn primary_responds(&self) -> bool {
+        self.snapshot.primary.as_ref().is_some_and(|addr| self.answering(addr).is_some())
+    }
+
     /// Returns whether replicas can be expected to report their lag: the primary responds and no recovery is running.
     fn reports_lag(&self) -> bool {
-        let primary = self.snapshot.primary.as_ref().and_then(|addr| self.snapshot.servers.get(addr));
-        !self.moving && primary.is_some_and(|state| state.answering().is_some())
+        !self.moving && self.primary_responds()
+    }
+
+    /// Returns a replica and the responding servers between it and the primary. A replica reports no lag behind a
+    /// source that is itself stopped, late or delayed.
+    fn chain<'a>(&'a self, seen: &'a Observation) -> impl Iterator<Item = &'a Observation> {
+        let source = |below: &&'a Observation| {
+            let (source, primary) =
+                (self.snapshot.source_of(below.channels.first()?)?, self.snapshot.primary.as_ref()?);
+            self.answering(source).filter(|_| source != primary)
+        };
+        std::iter::successors(Some(seen), source).take(self.snapshot.servers.len())
     }
 }
 
 /// Returns the replicas that clients may read from.
 ///
-/// `before` is the previous result. It is kept if no replica responds, because clients may still reach servers that
-/// Baton cannot. Returns `None` if there is no previous result and either some server has not been probed yet or no
-/// replica responds.
+/// `before` is the previous result. It is kept if no server that could serve reads responds, because clients may still
+/// reach servers that Baton cannot. Returns `None` if there is no previous result and either some server has not been
+/// probed yet or no such server responds.
 #[must_use]
 pub fn readers(inputs: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
-    if !inputs.replicas().any(|(_, state)| state.answering().is_some()) {
+    let reading = &inputs.policy.reading;
+    let primary_can_serve = reading.uses_primary && inputs.primary_responds();
+    if !primary_can_serve && !inputs.replicas().any(|(_, state)| state.answering().is_some()) {
         return before.map(|before| before.iter().filter(|addr| !inputs.excluded(addr)).cloned().collect());
     }
     if before.is_none() && inputs.snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
         return None;
     }
-    let reading = &inputs.policy.reading;
     let mut found = BTreeSet::new();
     let mut late = Vec::new();
     for (addr, state) in inputs.replicas() {
         let was = before.is_some_and(|before| before.contains(addr));
-        let Some(seen) = present(inputs.snapshot, state, was) else { continue };
+        let Some(seen) = present(inputs, state, was) else { continue };
         // Never read from a delayed replica.
-        if seen.channels.iter().any(|channel| channel.delay_s > 0) {
+        if inputs.chain(seen).flat_map(|it| &it.channels).any(|channel| channel.delay_s > 0) {
             continue;
         }
-        match (lag_s(seen), reading.max_lag_s) {
+        let lag = inputs.chain(seen).try_fold(0.0, |worst, it| Some(lag_s(it)?.max(worst)));
+        match (lag, reading.max_lag_s) {
             (Some(lag), Some(most)) if lag > if was { most } else { most * READMIT_SHARE } => {
                 late.push((!was, lag, addr))
             }
@@ -106,12 +126,16 @@ pub fn readers(inputs: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>)
 
 /// Returns the last observation of a server that clients can probably reach. `was` is whether the server currently
 /// serves reads.
-fn present<'a>(snapshot: &Snapshot, state: &'a ServerState, was: bool) -> Option<&'a Observation> {
+fn present<'a>(inputs: &ReaderInputs<'_>, state: &'a ServerState, was: bool) -> Option<&'a Observation> {
     let seen = match state.reach() {
         Reach::Answering(seen) => Some(seen),
         Reach::Failing(failure) if failure.kind != FailureKind::Refused && was => {
-            let since = state.failing_since.unwrap_or(failure.at);
-            state.last.as_ref().filter(|_| failure.kind.alive() || snapshot.at.since_ms(since) < SILENT_MS)
+            let failing_ms = inputs.snapshot.at.since_ms(state.failing_since.unwrap_or(failure.at));
+            // A replica that only rejects Baton may have stopped since, and then lags by as much.
+            let reading = &inputs.policy.reading;
+            let limit = reading.max_lag_s.filter(|_| reading.min == 0);
+            let may_be_late = limit.is_some_and(|limit| Duration::from_millis(failing_ms).as_secs_f64() > limit);
+            state.last.as_ref().filter(|_| failure.kind.alive() && !may_be_late || failing_ms < SILENT_MS)
         }
         _ => None,
     };
@@ -147,7 +171,7 @@ mod tests {
     }
 
     fn policy_with(max_lag_s: Option<f64>, min: usize) -> Policy {
-        Policy { reading: Reading { max_lag_s, min }, ..policy() }
+        Policy { reading: Reading { max_lag_s, min, uses_primary: false }, ..policy() }
     }
 
     fn lag(cluster: &mut Cluster, name: &str, lag: Option<u64>) {
@@ -287,5 +311,40 @@ mod tests {
             None,
             "every replica rejects Baton's login"
         );
+    }
+
+    #[test]
+    fn last_replica_leaves_by_default_if_it_is_stopped_late_or_dead() {
+        let mut cluster = Cluster::primary_and_replicas(1);
+        for (behind, stays) in [(Some(60), true), (Some(61), false), (None, false)] {
+            lag(&mut cluster, "r1", behind);
+            assert_eq!(read(&mut cluster, &policy(), &["r1"]).len(), usize::from(stays), "{behind:?}");
+        }
+        cluster.fail("r1", FailureKind::Refused);
+        assert!(read(&mut cluster, &policy(), &["r1"]).is_empty());
+    }
+
+    #[test]
+    fn replica_that_rejects_baton_leaves_after_the_lag_limit() {
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.look();
+        cluster.fail("r1", FailureKind::Credentials);
+        assert_eq!(read(&mut cluster, &policy(), &["r1", "r2"]), ["r1", "r2"]);
+        cluster.advance(61_000);
+        assert_eq!(read(&mut cluster, &policy(), &["r1", "r2"]), ["r2"]);
+    }
+
+    #[test]
+    fn replica_leaves_with_its_stopped_or_late_source() {
+        let mut cluster = Cluster::primary_and_replicas(3);
+        let uuid = cluster.server("r1").observation.identity.uuid.clone();
+        let channel = &mut cluster.server("r2").observation.channels[0];
+        (channel.source, channel.source_uuid) = (Some(addr("r1")), Some(uuid));
+        let all = ["r1", "r2", "r3"];
+        assert_eq!(read(&mut cluster, &policy(), &all), all);
+        for behind in [None, Some(61)] {
+            lag(&mut cluster, "r1", behind);
+            assert_eq!(read(&mut cluster, &policy(), &all), ["r3"], "{behind:?}");
+        }
     }
 }

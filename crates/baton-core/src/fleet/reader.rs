@@ -6,12 +6,17 @@ use super::{
     Details, Inventory, Listed, Problems, ROWS_MAX, Seed,
     row::{self, COLUMNS, Cells, Entry, excerpt},
 };
-use crate::{failover::hook::variables::variable_name, model::id::ServerAddr};
+use crate::{
+    failover::hook::variables::variable_name,
+    model::{id::ServerAddr, query::trim},
+};
 
 /// The column for `servers[].replicationAddress`.
 const REPLICATION_ADDRESS: &str = "replication_address";
 /// Maximum number of unknown inventory columns that the warning about ignored columns names.
 const IGNORED_MAX: usize = 20;
+/// Length of the longest value that can turn Baton off, in bytes.
+const SWITCH_LEN_MAX: usize = "DetectOnly".len();
 
 /// The inventory has more than [`ROWS_MAX`] rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -44,6 +49,7 @@ pub struct Reader {
     problems: Problems,
     /// The variables that the template uses. Other columns may hold secrets or change all the time, and are not kept.
     variables: BTreeSet<String>,
+    switches: BTreeMap<String, BTreeSet<(String, String)>>,
 }
 
 impl Reader {
@@ -85,6 +91,12 @@ impl Reader {
             }
         }
         let object = row::object(&cells);
+        for (column, value) in cells.iter().map(|(column, value)| (column, trim(value))) {
+            if let Some(object) = object.as_ref().filter(|_| self.is_variable(column) && value.len() <= SWITCH_LEN_MAX)
+            {
+                self.switches.entry(object.clone()).or_default().insert((column.clone(), value.to_owned()));
+            }
+        }
         let added = row::parse(&cells).and_then(|entry| {
             let label = row::label(&cells);
             self.merge(entry, &cells).map_err(|why| format!("{label}: {why}"))
@@ -128,6 +140,7 @@ impl Reader {
         Inventory {
             clusters,
             details: all_details,
+            switches: self.switches,
             problems: self.problems.first,
             more_problems: self.problems.more,
             warnings: warning.into_iter().collect(),

@@ -1,14 +1,36 @@
-//! IP networks in CIDR notation.
+//! IP networks in CIDR notation, and the hosts to which Baton logs in by default.
 
-use std::{fmt, net::IpAddr, str::FromStr};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    str::FromStr,
+};
 
 use serde::{Deserialize, Serialize};
 
 /// An IPv4 or IPv6 network, such as `10.20.0.0/16`. An address without a prefix length is a network of one host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Network {
     address: IpAddr,
     prefix_len: u32,
+}
+
+/// The hosts to which Baton logs in after its first contact with a cluster, unless `discovery.networks` is set.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Admitted {
+    /// The host names of the members, which may resolve to any address.
+    pub names: BTreeSet<String>,
+    /// The subnets of the members.
+    pub subnets: BTreeSet<Network>,
+}
+
+impl Admitted {
+    /// Whether Baton may log in to `host` at the address `ip`.
+    #[must_use]
+    pub fn allows(&self, host: &str, ip: IpAddr) -> bool {
+        self.names.contains(host) || self.subnets.contains(&Network::subnet_of(ip))
+    }
 }
 
 /// Error for a text that is not an IP address or a network in CIDR notation.
@@ -25,6 +47,15 @@ fn bits(address: IpAddr) -> (u128, u32) {
 }
 
 impl Network {
+    /// Returns the /24 of an IPv4 address, or the /64 of an IPv6 address. MySQL does not report the real prefix length.
+    #[must_use]
+    pub fn subnet_of(address: IpAddr) -> Self {
+        match address.to_canonical() {
+            IpAddr::V4(ip) => Self { address: Ipv4Addr::from_bits(ip.to_bits() >> 8 << 8).into(), prefix_len: 24 },
+            IpAddr::V6(ip) => Self { address: Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into(), prefix_len: 64 },
+        }
+    }
+
     /// Whether the network contains `address`. An IPv4-mapped IPv6 address counts as its IPv4 address.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {

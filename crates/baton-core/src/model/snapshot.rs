@@ -4,6 +4,7 @@
 //! A snapshot is built by applying probe results in the order of their arrival. It distinguishes a server that was
 //! never probed, a server that cannot be reached, and an observation that is old.
 
+mod admitted;
 pub mod awaited;
 pub mod contact;
 pub mod lost_transactions;

@@ -75,6 +75,8 @@ pub struct ServerView {
     pub maintenance: bool,
     /// Whether the server is being rebuilt from another server's data, which excludes it from other actions.
     pub rebuilding: bool,
+    /// Whether the last successful probe used TLS.
+    pub tls: bool,
     /// The server's problems, as sentences without constantly changing values.
     pub problems: Vec<String>,
 }

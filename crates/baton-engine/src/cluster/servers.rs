@@ -61,13 +61,22 @@ impl<W: ClusterPorts> Cluster<W> {
         }
     }
 
-    /// Adds the servers that were discovered before this process started.
+    /// Adds the servers that were discovered before this process started. If the status has a primary, an earlier
+    /// process has made the first contact.
     pub(super) fn remember_servers(&mut self) {
         let known: Vec<_> = discovery::remembered(&self.desired.known, &self.desired.policy).cloned().collect();
         for addr in known {
             self.snapshot.servers.entry(addr).or_default();
         }
+        if self.desired.primary.is_some() {
+            self.end_first_contact();
+        }
         self.remember_lost(&[]);
+    }
+
+    fn end_first_contact(&mut self) {
+        self.snapshot.end_first_contact(&self.desired.policy);
+        self.ports.set_scope(&self.snapshot.scope);
     }
 
     /// Adds the servers that the last failover left behind, because no other server reports them any more. These are
@@ -117,6 +126,9 @@ impl<W: ClusterPorts> Cluster<W> {
         self.rescope();
         self.snapshot.ledger.moved = pods::whereabouts(&self.snapshot, &self.desired.policy);
         let (found, gone) = decide::membership(&self.snapshot, &self.desired.policy);
+        if discovery::first_contact_is_complete(&self.snapshot, &found) {
+            self.end_first_contact();
+        }
         for addr in found {
             let listed = discovery::only_listed(&self.snapshot, &self.desired.policy, &addr);
             self.snapshot.servers.entry(addr).or_insert_with(|| ServerState { listed, ..ServerState::default() });

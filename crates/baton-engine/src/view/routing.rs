@@ -66,7 +66,7 @@ pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&Se
     }
 }
 
-/// Returns the replicas to which read traffic may be routed, or `None` if that is not known yet.
+/// Returns the servers to which read traffic may be routed, or `None` if that is not known yet.
 pub(super) fn readers(
     snapshot: &Snapshot,
     facts: &Facts<'_>,
@@ -75,7 +75,22 @@ pub(super) fn readers(
 ) -> Option<BTreeSet<ServerAddr>> {
     let moving = running_recovery(facts).is_some();
     let policy = &facts.desired.policy;
-    readers::readers(&ReaderInputs { snapshot, topology, policy, quarantined, moving }, facts.readers)
+    let mut found = readers::readers(&ReaderInputs { snapshot, topology, policy, quarantined, moving }, facts.readers)?;
+    if found.is_empty() && policy.reading.uses_primary {
+        found.extend(readable_primary(snapshot, facts));
+    }
+    Some(found)
+}
+
+/// Returns the server that takes the writes, or else a read-only primary that no other server may be ahead of.
+fn readable_primary(snapshot: &Snapshot, facts: &Facts<'_>) -> Option<ServerAddr> {
+    let primary = snapshot.primary.as_ref();
+    writer(snapshot, facts, primary).map(|writer| writer.server).or_else(|| {
+        let seen = snapshot.servers.get(primary?)?.answering()?;
+        let has_rival = snapshot.servers.values().filter_map(|it| it.answering()).any(|it| it.settings.writable());
+        let is_failing_over = running_recovery(facts).is_some() && !is_switchover(facts);
+        primary.filter(|_| !seen.settings.offline_mode && !has_rival && !is_failing_over).cloned()
+    })
 }
 
 #[cfg(test)]
@@ -109,6 +124,39 @@ mod tests {
         };
         let found = writer(&snapshot, &facts, snapshot.primary.as_ref());
         found.map(|writer| (writer.server.host().to_owned(), writer.sure))
+    }
+
+    /// Returns the host names of the servers for reads.
+    fn read_targets(cluster: &mut Cluster, record: Option<&Recovery>, uses_primary: bool) -> Option<String> {
+        let (snapshot, mut desired) = (cluster.look(), Desired::new(policy(), None, Epoch(7)));
+        desired.policy.reading.uses_primary = uses_primary;
+        let facts = Facts {
+            desired: &desired,
+            history: &History::default(),
+            epoch: Epoch(7),
+            opening: false,
+            request: None,
+            recovering: record,
+            relocations: &[],
+            readers: None,
+        };
+        let found = readers(&snapshot, &facts, &Topology::of(&snapshot), &[])?;
+        Some(found.iter().map(ServerAddr::host).collect())
+    }
+
+    #[test]
+    fn readers_get_the_primary_while_no_replica_is_left() {
+        assert_eq!(read_targets(&mut Cluster::primary_and_replicas(0), None, true).unwrap(), "p");
+        let mut cluster = Cluster::primary_and_replicas(1);
+        assert_eq!(read_targets(&mut cluster, None, true).unwrap(), "r1");
+        cluster.server("r1").observation.channels[0].seconds_behind = None;
+        assert_eq!(read_targets(&mut cluster, None, true).unwrap(), "p");
+        assert_eq!(read_targets(&mut cluster, None, false).unwrap(), "");
+        cluster.server("p").observation.settings.super_read_only = true;
+        let mut record = Recovery { phase: Phase::Fencing, ..recovery(7, "a", &addr("p")) };
+        assert_eq!(read_targets(&mut cluster, Some(&record), true).unwrap(), "", "the primary is being replaced");
+        record.cause.analysis = SWITCHOVER.to_owned();
+        assert_eq!(read_targets(&mut cluster, Some(&record), true).unwrap(), "p");
     }
 
     fn past(record: &Recovery, phase: Phase) -> Past {

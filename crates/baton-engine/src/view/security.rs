@@ -51,14 +51,17 @@ pub(super) fn tls_verified(snapshot: &Snapshot, policy: &Policy) -> ConditionVal
     }
 }
 
-/// Returns the problem to report for a server whose source or replicas are outside `discovery.networks`.
+/// Returns the problem to report for a server whose source or replicas are in networks that are not admitted.
 pub(super) fn outside_networks(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> Option<String> {
     let outside: Vec<_> = discovery::outside_networks(snapshot, policy, addr).iter().map(ToString::to_string).collect();
+    let (limit, remedy) = match policy.discovery.networks.is_empty() {
+        true => ("the cluster's subnets", "list them in spec.servers, set discovery.networks to all its networks"),
+        false => ("discovery.networks", "add their network to discovery.networks"),
+    };
     (!outside.is_empty()).then(|| {
+        let outside = list(&outside);
         format!(
-            "sources or replicas outside discovery.networks are not probed: {}; add their network to \
-             discovery.networks, or list them in discovery.ignore",
-            list(&outside)
+            "sources or replicas outside {limit} are not probed: {outside}; {remedy}, or list them in discovery.ignore"
         )
     })
 }

@@ -30,6 +30,8 @@ pub fn draw(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy, plan: &
     }
     if random.chance(50) {
         fleet.readers = random.index(5) + 1;
+        // By default Baton would not probe their network.
+        policy.discovery.networks = vec!["0.0.0.0/0".parse().unwrap()];
     }
     add_filters(random, fleet);
     if only_primary {

@@ -1,7 +1,5 @@
 //! Points this cluster's channel of a server at a source, and creates the channel if there is none.
 
-use std::collections::BTreeMap;
-
 use super::{
     super::{
         definition::{self, Definition},
@@ -10,7 +8,7 @@ use super::{
             change::{self, ChannelTls, Repoint, Threads},
         },
         login,
-        options::{Account, Tls, TlsMode},
+        options::{Account, TlsMode},
         rows::Named,
     },
     context::{ActionContext, Failed},
@@ -87,8 +85,8 @@ impl ActionContext<'_> {
     }
 
     async fn accepts(&self, source: &ServerAddr, account: &Account, channel: Option<&Channel>) -> bool {
-        // The background checks test accounts with Baton's own TLS settings. If the channel has no TLS and the user
-        // changes, test again in plaintext, because the new user may require TLS.
+        // If the channel has no TLS and the user changes, the new user must not require TLS. A login in plaintext would
+        // show that, but would expose the password.
         let plaintext = channel.is_some_and(|it| {
             !it.tls && it.setup.user.as_ref().is_some_and(|user| !user.is_empty() && *user != account.user)
         });
@@ -96,13 +94,10 @@ impl ActionContext<'_> {
         if let Some(accepted) = tried.filter(|accepted| !accepted || !plaintext) {
             return accepted;
         }
-        let mut options = self.options.clone();
-        if plaintext {
-            options.tls = Tls::new(TlsMode::Disabled, None, None, BTreeMap::new());
-        }
         let budget_ms = TRIAL_MS.min(remaining_ms(self.until) / 3);
         let known = super::super::session::ConnectionHints::default();
-        matches!(login::refusal((source, self.version()), account, &options, &known, budget_ms).await, Ok(None))
+        let tested = login::test((source, self.version()), account, self.options, &known, budget_ms).await;
+        matches!(tested, Ok(Ok(requires_tls)) if !(plaintext && requires_tls))
     }
 
     async fn channel_for(
@@ -183,7 +178,7 @@ impl ActionContext<'_> {
     }
 
     /// Returns the TLS options for a new channel: those of the template channel if it uses TLS, or else those that
-    /// `spec.tls` or the source requires.
+    /// `spec.tls` or the source requires. Without a template, two servers that have had TLS replicate with it.
     async fn new_tls(&mut self, source: &ServerAddr, template: Option<&Definition>) -> Result<ChannelTls, Failed> {
         if let Some(template) = template.filter(|template| template.tls.on) {
             return Ok(template.tls.clone());
@@ -202,8 +197,9 @@ impl ActionContext<'_> {
                     .to_owned(),
             ));
         }
+        let had_tls = template.is_none() && [source, self.addr].iter().all(|it| self.options.tls.is_required(it));
         Ok(ChannelTls {
-            on: verify || required || mode == TlsMode::Required,
+            on: verify || required || had_tls || mode == TlsMode::Required,
             verify: mode == TlsMode::VerifyIdentity,
             files: ca.map(|ca| ("CA", ca)).into_iter().collect(),
             versions: None,

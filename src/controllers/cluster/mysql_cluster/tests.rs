@@ -420,3 +420,37 @@ async fn global_recovery_switch_pauses_every_cluster() {
         assert_eq!((policy.paused, policy.all_paused), (why.is_some(), why));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn rejected_version_still_turns_baton_off() {
+    use crate::{controllers::cluster::supervisors::Supervised, core::model::policy::Mode};
+
+    let server = ApiServer::new();
+    put_secret(&server, "YQ==");
+    put_cluster(&server, "shop", 1, &servers("db-1"));
+    let mut fixture = Fixture::start(&server);
+    let mut supervised = Supervised::new(Default::default());
+    supervised.accept(Arc::new(fixture.desired("shop").await));
+    let maintenance = json!([{ "servers": ["db-1"], "until": "2999-01-01T00:00:00Z", "reason": "disk" }]);
+    for problem in [
+        json!({ "servers": [{ "host": "db-2" }, { "host": "DB-2" }] }),
+        json!({ "servers": [{ "host": "db-2" }], "credentials": { "secretName": "missing" } }),
+    ] {
+        for (field, value, expected) in [
+            ("failover", json!({ "mode": "DetectOnly" }), (Mode::DetectOnly, false, 0)),
+            ("paused", json!(true), (Mode::Automatic, true, 0)),
+            ("maintenance", maintenance.clone(), (Mode::Automatic, false, 1)),
+            ("paused", json!(false), (Mode::Automatic, false, 0)),
+        ] {
+            let mut spec = problem.clone();
+            spec[field] = value;
+            put_cluster(&server, "shop", 1, &spec);
+            let Change::Invalid(refusal) = fixture.next().await.what else { panic!("{spec} is accepted") };
+            supervised.refuse(refusal);
+            let desired = supervised.resources.borrow().desired.clone().unwrap();
+            let policy = &desired.policy;
+            assert_eq!((policy.failover.mode, policy.paused, policy.maintenance.len()), expected, "{spec}");
+            assert_eq!(addresses(&desired), ["db-1:3306"]);
+        }
+    }
+}

@@ -36,6 +36,7 @@ fn server_view(text: &str, role: Role) -> ServerView {
         writable: role == Role::Primary,
         maintenance: false,
         rebuilding: false,
+        tls: false,
         problems: Vec::new(),
     }
 }

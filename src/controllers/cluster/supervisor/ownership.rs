@@ -66,6 +66,7 @@ pub(super) fn refused(resources: &ClusterResources, ownership: &Ownership) -> Op
         problem: conflict.problem(),
         stop: true,
         changes: desired.registered.changes.clone(),
+        off: None,
     };
     Some(ClusterResources { desired: None, refusal: Some(refusal), objects: resources.objects.clone() })
 }

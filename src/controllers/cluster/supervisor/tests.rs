@@ -103,7 +103,7 @@ async fn lists_omit_a_cluster_only_if_it_is_rejected_and_unmanaged() {
     let refused = |category: &str| {
         let problem = Problem { category: category.to_owned(), message: String::new() };
         let (cluster_name, changes) = ("shop".to_owned(), Vec::new());
-        Change::Invalid(Refusal { generation: None, cluster_name, problem, stop: false, changes })
+        Change::Invalid(Refusal { generation: None, cluster_name, problem, stop: false, changes, off: None })
     };
     let served = || Change::Desired(Box::new(validation::Desired::clone(&spec)));
     for (updates, without) in [

@@ -18,8 +18,12 @@ use crate::{
 #[expect(clippy::cast_precision_loss, reason = "a lag limit beyond 2^53 ms is no limit")]
 pub(crate) fn reading(spec: &MysqlClusterSpec) -> Reading {
     let routing = spec.routing.clone().unwrap_or_default();
-    let min = routing.min_readable.map_or(Reading::default().min, |min| min as usize);
-    Reading { max_lag_s: routing.max_replica_lag.map(|lag| lag.as_ms() as f64 / 1000.0), min }
+    let default = Reading::default();
+    Reading {
+        max_lag_s: routing.max_replica_lag.map(|lag| lag.as_ms() as f64 / 1000.0).or(default.max_lag_s),
+        min: routing.min_readable.map_or(default.min, |min| min as usize),
+        uses_primary: routing.min_readable != Some(0),
+    }
 }
 
 /// Returns the primary Service that the spec requests, if any.

@@ -255,3 +255,40 @@ async fn pod_zone_tls_name_and_deletion_reach_the_desired_state() {
     assert_eq!(desired.connect.tls_names[&addr("10.0.0.1:3306")], "shop-0.shop.default.svc");
     assert_eq!(desired.leaving, [(addr("10.0.0.1:3306"), "u".to_owned())].into());
 }
+
+#[tokio::test]
+async fn stale_replicas_serve_reads_only_under_an_explicit_minimum() {
+    for (routing, expected) in [
+        (json!({}), (Some(60.0), 0, true)),
+        (json!({ "minReadable": 1, "maxReplicaLag": "5s" }), (Some(5.0), 1, true)),
+        (json!({ "minReadable": 0 }), (Some(60.0), 0, false)),
+    ] {
+        let reading = desired(json!({ "routing": routing })).await.unwrap().policy.reading;
+        assert_eq!((reading.max_lag_s, reading.min, reading.uses_primary), expected);
+    }
+}
+
+#[tokio::test]
+async fn named_ca_is_verified_in_every_mode() {
+    for mode in ["Preferred", "Required"] {
+        let desired = desired(json!({ "tls": { "mode": mode, "caSecretName": "ca" } })).await.unwrap();
+        assert_eq!(desired.connect.tls_mode, wire::TlsMode::VerifyCA);
+        assert_eq!(desired.policy.verification, Verification::Verified);
+    }
+}
+
+#[tokio::test]
+async fn server_that_had_tls_before_a_restart_needs_it() {
+    let server = |address, tls| json!({ "address": address, "role": "Replica", "state": "Unknown", "tls": tls });
+    let mut cluster = cluster(&json!({}));
+    let status = json!({ "servers": [server("db-1:3306", true), server("db-2:3306", false)] });
+    cluster.status = serde_json::from_value(status).unwrap();
+    let connect = validate(&cluster, &secrets().await, &BTreeMap::new(), now()).unwrap().connect;
+    let tls = crate::controllers::model::connect::session_options(&connect).tls;
+    for (server, expected) in [(addr("db-1:3306"), true), (addr("db-2:3306"), false)] {
+        assert_eq!([tls.is_required(&server), connect.login(&server).require_tls], [expected; 2]);
+    }
+    cluster.spec.tls.mode = wire::TlsMode::Disabled;
+    connect.learned.restore(&cluster);
+    assert!(!tls.is_required(&addr("db-1:3306")));
+}

@@ -189,12 +189,13 @@ fn noting<T>(result: Result<T, SecretError>, problem: &mut Option<String>) -> Re
 
 async fn login(secrets: &Api<Secret>, spec: &SourceServer) -> Result<CloneRequest, SecretError> {
     let secret = fetch(secrets, &spec.secret_name).await?.only(&["username", "password", "ca.crt"], SECRET_MAX)?;
+    let ca = secret.text_opt("ca.crt")?.map(|ca| ca.expose_secret().to_owned());
     Ok(CloneRequest {
         donor: String::new(),
         user: secret.text("username")?.expose_secret().to_owned(),
         password: Password(secret.text("password")?.expose_secret().to_owned()),
-        require_tls: !spec.allow_plaintext,
-        ca: secret.text_opt("ca.crt")?.filter(|_| !spec.allow_plaintext).map(|ca| ca.expose_secret().to_owned()),
+        require_tls: !spec.allow_plaintext || ca.is_some(),
+        ca,
         tls_name: spec.tls_name.clone(),
         inherited: None,
     })

@@ -22,8 +22,8 @@ pub struct Routing {
     pub primary_service: Option<String>,
 
     /// Name of a Service for reads that Baton creates and keeps pointed at the replicating replicas. Replicas that are
-    /// under maintenance, quarantined or delayed (SOURCE_DELAY) are excluded. Baton does not modify an existing Service
-    /// that it did not create.
+    /// under maintenance, quarantined or delayed (SOURCE_DELAY) are excluded. While no replica is left, it points to
+    /// the primary. Baton does not modify an existing Service that it did not create.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 57), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub replica_service: Option<String>,
@@ -43,12 +43,13 @@ pub struct Routing {
     pub proxy: Option<ProxySettings>,
 
     /// Replication lag above which a replica is removed from read routing, for example 10s. The replica returns when
-    /// its lag drops to half this value. Default: no limit.
+    /// its lag drops to half this value. Default: 60s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_replica_lag: Option<Duration>,
 
-    /// Minimum number of replicas to keep in read routing even if they exceed maxReplicaLag. Baton prefers replicas
-    /// that already serve reads, then those with the least lag. Default: 1.
+    /// Minimum number of replicas to keep in read routing even if they are stopped or exceed maxReplicaLag. Baton
+    /// prefers replicas that already serve reads, then those with the least lag. By default no such replica is kept.
+    /// While no replica is left, readers get the primary, unless this is 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 64))]
     pub min_readable: Option<u32>,
@@ -68,7 +69,7 @@ pub struct Routing {
     pub consul: Option<Consul>,
 
     /// If true, a MysqlFleet that prunes this cluster also deletes its DNS names and Consul keys, unless they point to
-    /// another cluster. Default: false.
+    /// another cluster. The fleet waits until the primary takes no writes. Default: false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete_when_pruned: Option<bool>,
 }

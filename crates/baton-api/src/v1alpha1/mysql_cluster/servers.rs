@@ -89,7 +89,8 @@ pub struct Discovery {
 
     /// Networks to which discovery is limited, for example 10.20.0.0/16 or 2001:db8::/32. Baton does not send its
     /// password to a discovered server outside them, and a discovered host name must resolve into them. Listed servers
-    /// and selected pods are exempt. Default: no limit.
+    /// and selected pods are exempt. Default: the listed servers, those that Baton found at its first contact with the
+    /// cluster, and their subnets (/24 for IPv4, /64 for IPv6).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
     pub networks: Vec<String>,
@@ -162,17 +163,18 @@ impl Credentials {
 #[x_kube(validation = ("!(self.mode in ['VerifyCA', 'VerifyIdentity']) || has(self.caSecretName)", "tls.mode VerifyCA and VerifyIdentity require tls.caSecretName"))]
 #[x_kube(validation = ("self.mode != 'Disabled' || !(has(self.caSecretName) || has(self.clientSecretName))", "tls.caSecretName and tls.clientSecretName must not be set if tls.mode is Disabled"))]
 pub struct Tls {
-    /// Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails.
+    /// Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails,
+    /// but never for a server that has had TLS.
     /// Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
     /// VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
     /// under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
-    /// TLS settings of another replica. With instances alone and no caSecretName, Preferred and Required verify the
-    /// certificates as VerifyCA does.
+    /// TLS settings of another replica. With caSecretName, or with instances alone, Preferred and Required act as
+    /// VerifyCA.
     #[serde(default)]
     pub mode: TlsMode,
 
     /// Name of a Secret in this namespace with the CA certificate in the key ca.crt. Required for mode VerifyCA and
-    /// VerifyIdentity. With Preferred or Required it is ignored, and the TlsVerified condition reports CaNotUsed.
+    /// VerifyIdentity. If it is set, Baton always requires TLS and verifies the certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = ("self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')", "caSecretName must be the name of a Secret in this namespace"))]
@@ -185,12 +187,23 @@ pub struct Tls {
     pub client_secret_name: Option<String>,
 }
 
+impl Tls {
+    /// Returns the mode that applies. A CA is always verified, because `mode` may only be the schema's default.
+    #[must_use]
+    pub fn effective_mode(&self) -> TlsMode {
+        match self.mode {
+            TlsMode::Preferred | TlsMode::Required if self.ca_secret_name.is_some() => TlsMode::VerifyCA,
+            mode => mode,
+        }
+    }
+}
+
 /// TLS requirement and level of certificate verification, like MySQL's `--ssl-mode`.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum TlsMode {
     /// No TLS.
     Disabled,
-    /// TLS if the handshake succeeds, otherwise plaintext.
+    /// TLS if the handshake succeeds, otherwise plaintext, unless the server has had TLS.
     #[default]
     Preferred,
     /// TLS is required, and any certificate is accepted.

@@ -91,7 +91,7 @@ pub struct SourceServer {
     #[schemars(length(min = 1, max = 253))]
     pub tls_name: Option<String>,
 
-    /// If true, the connections need not use TLS. Default: false.
+    /// If true, the connections need not use TLS, unless the Secret has ca.crt. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_plaintext: bool,
 }

@@ -243,6 +243,11 @@ pub struct ServerStatus {
     /// Result of Baton's probes: Answering, Unreachable or Unknown.
     pub state: String,
 
+    /// True if Baton has connected to the server with TLS. It then never connects in plaintext, unless tls.mode is
+    /// Disabled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tls: bool,
+
     /// Descriptions of the server's current problems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,

@@ -23,7 +23,7 @@ pub(super) const GROUPS: &[Group] = &[
     group(
         Field(
             "tls.mode",
-            "with mutual TLS, `VerifyIdentity` if a CA file is set and verification is on, or else `Required`; without it, `Preferred`",
+            "`VerifyIdentity` if verification is on, with mutual TLS or a CA file; otherwise `Required` with mutual TLS, and `Preferred` without",
         ),
         &[
             ("MySQLTopologyUseMutualTLS", Flag),

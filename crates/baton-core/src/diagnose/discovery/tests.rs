@@ -328,3 +328,43 @@ fn listed_replicas_on_other_ports_add_no_server_at_the_default_port() {
     snapshot.servers.extend(probed);
     assert_eq!(forgotten(&snapshot, &policy), [addr("many")]);
 }
+
+#[test]
+fn after_the_first_contact_only_the_subnets_of_the_members_are_followed() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.server("r1").observation.setup.resolved = vec!["10.0.1.1".parse().unwrap()];
+    cluster.server("p").observation.downstream = vec![below("10.0.2.1", None, None)];
+    let (mut snapshot, mut policy) = (cluster.look(), policy());
+    let first = found(&snapshot, &policy);
+    assert_eq!(first, [addr("10.0.2.1")]);
+    assert!(!first_contact_is_complete(&snapshot, &first));
+    let failure =
+        crate::model::observation::Failure { at: snapshot.at, kind: FailureKind::Refused, message: "".into() };
+    snapshot.servers.entry(addr("10.0.2.1")).or_default().apply(Err(failure));
+    assert!(first_contact_is_complete(&snapshot, &found(&snapshot, &policy)));
+    snapshot.end_first_contact(&policy);
+    snapshot.servers.get_mut(&addr("p")).unwrap().last.as_mut().unwrap().downstream =
+        ["10.0.1.9", "10.0.2.9", "10.0.3.9"].map(|host| below(host, None, None)).into();
+    snapshot.rescope(&policy);
+    assert_eq!(found(&snapshot, &policy), ["10.0.1.9", "10.0.2.9"].map(addr));
+    assert_eq!(outside_networks(&snapshot, &policy, &addr("p")), [addr("10.0.3.9")].into());
+    assert_eq!(found(&snapshot, &limited_to("10.0.3.0/24")), [addr("10.0.3.9")]);
+    policy.servers.insert(addr("10.0.3.1"), ServerFacts::default());
+    snapshot.rescope(&policy);
+    assert!(outside_networks(&snapshot, &policy, &addr("p")).is_empty());
+}
+
+#[test]
+fn name_that_is_found_later_is_admitted_only_once_a_session_has_reached_it() {
+    let mut cluster = Cluster::primary_and_replicas(1);
+    cluster.server("p").observation.downstream = vec![below("late", None, None)];
+    let (mut snapshot, policy, late) = (cluster.look(), policy(), addr("late"));
+    snapshot.end_first_contact(&policy);
+    for (kind, is_admitted) in [(FailureKind::Address, false), (FailureKind::Credentials, true)] {
+        let failure = crate::model::observation::Failure { at: snapshot.at, kind, message: String::new() };
+        snapshot.servers.entry(late.clone()).or_default().apply(Err(failure));
+        snapshot.rescope(&policy);
+        assert_eq!(snapshot.is_unadmitted_name(&late), !is_admitted);
+        assert_eq!(outside_networks(&snapshot, &policy, &addr("p")).contains(&late), !is_admitted);
+    }
+}

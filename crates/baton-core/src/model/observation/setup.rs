@@ -1,6 +1,6 @@
 //! The configuration of a server and its channels that decides whether a failover can work.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +52,12 @@ pub struct Setup {
     /// The replicas in `SHOW REPLICAS`. Read only where the process list cannot distinguish replicas from binlog
     /// readers.
     pub registered: Option<Vec<Downstream>>,
+    /// The IP addresses that the server's host name resolved to. Empty if its address is an IP address.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub resolved: Vec<IpAddr>,
+    /// Whether the probe's connection uses TLS.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tls: bool,
     /// The TLS error because of which Baton's connections fell back to plaintext.
     pub tls_fallback: Option<String>,
     /// Start time of the server process in Unix seconds. Read on MariaDB only.

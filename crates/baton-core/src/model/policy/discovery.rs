@@ -16,7 +16,7 @@ pub struct Discovery {
     /// Patterns for addresses (`host:port`) that discovery never adds.
     #[serde(with = "patterns")]
     pub ignore: Vec<Regex>,
-    /// Networks that discovered servers must be in. An empty list allows any network.
+    /// Networks that discovered servers must be in. With an empty list, the subnets of the members apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub networks: Vec<Network>,
     /// Port to use for a replica whose source does not report one.

@@ -10,10 +10,13 @@ pub struct Reading {
     pub max_lag_s: Option<f64>,
     /// Minimum number of read replicas to keep, regardless of their lag.
     pub min: usize,
+    /// Whether the primary serves reads while no replica does.
+    #[serde(default)]
+    pub uses_primary: bool,
 }
 
 impl Default for Reading {
     fn default() -> Self {
-        Self { max_lag_s: None, min: 1 }
+        Self { max_lag_s: Some(60.0), min: 0, uses_primary: true }
     }
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     id::ServerAddr,
+    network::Admitted,
     observation::{Channel, FilterKind, Filters, Observation},
 };
 
@@ -47,6 +48,9 @@ pub struct Scope {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub replication_addresses: BTreeMap<ServerAddr, ServerAddr>,
+    /// The hosts to which Baton logs in by default. `None` during the first contact, when it follows every report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub admitted: Option<Admitted>,
 }
 
 impl Scope {

@@ -90,6 +90,7 @@ impl Snapshot {
         let addresses = addresses.filter_map(|(addr, facts)| Some((addr.clone(), facts.replication_address.clone()?)));
         Scope {
             replication_addresses: addresses.collect(),
+            admitted: self.scope.admitted.as_ref().map(|before| self.derive_admitted(policy, before)),
             primary: self.primary.clone(),
             owns: acts && primary.is_none_or(|seen| seen.setup.other_owner.is_none()),
             feeds: feeds.cloned().collect(),

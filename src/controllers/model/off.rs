@@ -1,0 +1,67 @@
+//! The settings that stop Baton from acting. They apply even while the rest of a `MysqlCluster` is rejected and an
+//! earlier version stays in force.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::desired::Desired;
+use crate::{
+    core::model::{id::ServerAddr, policy::Mode},
+    v1alpha1::MysqlClusterSpec,
+};
+
+/// The fields of a spec that turn automatic actions off, as JSON pointers.
+pub(crate) const SWITCHES: [&str; 5] = [PAUSED, MODE, INTERMEDIATE, STALLED, READ_ONLY];
+const PAUSED: &str = "/paused";
+const MODE: &str = "/failover/mode";
+const INTERMEDIATE: &str = "/failover/intermediate";
+const STALLED: &str = "/failover/stalledPrimary";
+const READ_ONLY: &str = "/failover/readOnlyPrimary";
+
+/// Returns the value with which one of the [`SWITCHES`] is off.
+pub(crate) fn off_value(switch: &str) -> serde_json::Value {
+    if switch == PAUSED { true.into() } else { "DetectOnly".into() }
+}
+
+/// Returns the [`SWITCHES`] that are off in a spec.
+pub(crate) fn switched_off(spec: &serde_json::Value) -> BTreeSet<&'static str> {
+    SWITCHES.into_iter().filter(|switch| spec.pointer(switch) == Some(&off_value(switch))).collect()
+}
+
+/// The actions that a rejected version of a cluster turns off.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Off {
+    switches: BTreeSet<&'static str>,
+    /// The message of the global switch, if it has paused all clusters.
+    all_paused: Option<String>,
+    maintenance: BTreeSet<ServerAddr>,
+}
+
+impl Off {
+    pub(crate) fn new(spec: &MysqlClusterSpec, all_paused: Option<String>, maintenance: BTreeSet<ServerAddr>) -> Self {
+        Self { switches: switched_off(&serde_json::json!(spec)), all_paused, maintenance }
+    }
+
+    /// Returns the last valid version with these actions turned off. Nothing is turned on.
+    pub(crate) fn apply(&self, valid: &Arc<Desired>) -> Arc<Desired> {
+        if self.switches.is_empty() && self.all_paused.is_none() && self.maintenance.is_empty() {
+            return Arc::clone(valid);
+        }
+        let mut desired = Desired::clone(valid);
+        let (policy, is_off) = (&mut desired.policy, |switch| self.switches.contains(switch));
+        policy.paused |= is_off(PAUSED) || self.all_paused.is_some();
+        policy.all_paused = self.all_paused.clone().or(policy.all_paused.take());
+        policy.maintenance.extend(self.maintenance.iter().cloned());
+        let failover = &mut policy.failover;
+        for (mode, off) in [
+            (&mut failover.mode, is_off(MODE)),
+            (&mut failover.intermediate, is_off(MODE) || is_off(INTERMEDIATE)),
+            (&mut failover.stalled, is_off(STALLED)),
+            (&mut failover.read_only, is_off(READ_ONLY)),
+        ] {
+            if off {
+                *mode = Mode::DetectOnly;
+            }
+        }
+        Arc::new(desired)
+    }
+}
