@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     id::ServerAddr,
+    network::Admitted,
     observation::{Channel, FilterKind, Filters, Observation},
 };
 
@@ -50,6 +51,9 @@ pub struct Scope {
     /// The servers that Baton runs. Their managers report a power loss, so it need not be presumed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub instances: BTreeSet<ServerAddr>,
+    /// The hosts to which Baton logs in by default. `None` during the first contact, when it follows every report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub admitted: Option<Admitted>,
 }
 
 impl Scope {

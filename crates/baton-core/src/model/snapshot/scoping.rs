@@ -91,6 +91,7 @@ impl Snapshot {
         Scope {
             replication_addresses: addresses.collect(),
             instances: policy.servers.keys().filter(|addr| policy.is_instance(addr)).cloned().collect(),
+            admitted: self.scope.admitted.as_ref().map(|before| self.derive_admitted(policy, before)),
             primary: self.primary.clone(),
             owns: acts && primary.is_none_or(|seen| seen.setup.other_owner.is_none()),
             feeds: feeds.cloned().collect(),
