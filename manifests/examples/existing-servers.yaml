@@ -1,4 +1,5 @@
 # An existing cluster, listed by server address. With DetectOnly, Baton monitors it and reports problems, but does not fail over.
+# Without that line, Baton turns on lossless semi-sync and fails over automatically.
 apiVersion: v1
 kind: Secret
 metadata:
