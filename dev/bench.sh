@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Usage: dev/bench.sh [--only NAME,...] [--runs N] [--servers N] [--switchovers N] [--baseline PROGRAM]
+# Usage: dev/bench.sh [--only NAME,...] [--runs N] [--faults N] [--servers N] [--switchovers N] [--baseline PROGRAM]
 # Runs the benchmark of docs/performance.md. ORCHESTRATOR can name an orchestrator binary to compare with.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 dev/tools.sh
 command -v sysbench >/dev/null || apt-get install --yes --no-install-recommends sysbench >&2
-for series in 5.7 8.0 8.4; do dev/mysql/fetch.sh "$series" >/dev/null; done
+for series in 5.7 8.0 8.4 mariadb; do dev/mysql/fetch.sh "$series" >/dev/null; done
 for name in knotd haproxy-3 mysqlrouter; do dev/debian/fetch.sh "$name" >/dev/null; done
 dev/images/mysql-rootfs.sh >/dev/null
 # For the idle connections of the proxy.

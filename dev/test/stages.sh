@@ -259,6 +259,14 @@ stage_upgrade() {
   BATON_RELEASED_CHART="$released/chart" nextest --run-ignored all
 }
 
+# An upgrade from the last release, whose default was asynchronous replication, while clients write.
+stage_upgrade_servers() {
+  local released
+  released="$(dev/released/build.sh dc66a1c)"
+  control_plane faults
+  BATON_RELEASED_BINARY="$released/baton" nextest --run-ignored all --no-capture
+}
+
 # A Helm upgrade from each release with instances and backups.
 stage_upgrade_instances() {
   upgrade_instances_from 0b8b100

@@ -199,7 +199,9 @@ impl Server {
 
     fn arguments(&self) -> Vec<String> {
         let path = |name: &str| self.folder.join(name).to_string_lossy().into_owned();
-        let mut args: Vec<String> = ["--no-defaults".to_owned()].into();
+        // With `--no-defaults`, a server also ignores its persisted variables.
+        let persists = self.options.iter().any(|option| option.contains("persisted-globals-load"));
+        let mut args = vec![if persists { "--defaults-file=/dev/null" } else { "--no-defaults" }.to_owned()];
         args.extend(self.series.options().iter().map(|option| (*option).to_owned()));
         args.extend([
             format!("--datadir={}", path("data")),

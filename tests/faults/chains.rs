@@ -67,7 +67,7 @@ async fn co_primary(name: String) -> anyhow::Result<Report> {
 }
 
 /// Points a replica to a different source.
-async fn move_below(bed: &Testbed, index: usize, source: usize) -> anyhow::Result<()> {
+pub async fn move_below(bed: &Testbed, index: usize, source: usize) -> anyhow::Result<()> {
     let follow = format!("CHANGE REPLICATION SOURCE TO SOURCE_HOST='{}'", bed.server(source).addr().host());
     bed.sql(index, &["STOP REPLICA", &follow, "START REPLICA"]).await
 }

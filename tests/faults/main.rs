@@ -11,6 +11,7 @@ mod api;
 mod chains;
 mod clocks;
 mod crashes;
+mod defaults;
 mod disks;
 mod explained;
 mod forced;
@@ -35,6 +36,7 @@ mod switchovers;
 mod takeovers;
 mod testbed;
 mod tls;
+mod upgrades;
 mod waits;
 mod writes;
 
@@ -43,6 +45,7 @@ use scenario::Scenario;
 fn all() -> Vec<Scenario> {
     let all = [
         primary::scenarios(),
+        defaults::scenarios(),
         network::scenarios(),
         semi_sync::scenarios(),
         managed::scenarios(),
@@ -81,6 +84,10 @@ mod gate {
     }
 
     scenarios! {
+        d01: "D01",
+        d01_mariadb: "D01-mariadb",
+        d08: "D08",
+        d09: "D09",
         f01: "F01",
         f01_mariadb: "F01-mariadb",
         f03: "F03",
@@ -100,6 +107,13 @@ async fn every_fault_is_survived() {
     let wanted = std::env::var("BATON_FAULTS").unwrap_or_default();
     let times = std::env::var("BATON_TIMES").ok().map_or(1, |times| times.parse().expect("BATON_TIMES is a number"));
     scenario::run(all(), |name| scenario::wants(&wanted, name), times).await;
+}
+
+/// Upgrades from the operator in `BATON_RELEASED_BINARY`.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release: dev/test.sh upgrade_servers"]
+async fn upgrade_protects_existing_servers() {
+    scenario::run(upgrades::scenarios(), |_| true, 1).await;
 }
 
 /// Runs `BATON_TIMES` switchovers and as many kills of the primary, 50 by default, on a quiet and on an overloaded machine.

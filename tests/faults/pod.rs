@@ -20,6 +20,8 @@ use baton::testing::{
 };
 use tokio::time::sleep;
 
+use super::testbed::Setup;
+
 /// Interval at which an exited process is detected and restarted.
 const RESTART: Duration = Duration::from_millis(500);
 
@@ -41,6 +43,8 @@ pub struct Pod {
     operator: Mutex<Option<Operator>>,
     /// Whether the operator is configured with a Job image, so that it can delegate failovers to Jobs.
     jobs: bool,
+    /// The binary that the next start runs.
+    program: Mutex<PathBuf>,
     rests: AtomicBool,
     starts: AtomicU32,
 }
@@ -52,7 +56,7 @@ impl Pod {
         (host, outside): (Host, Ipv4Addr),
         kubernetes: &Kubernetes,
         folder: &Path,
-        jobs: bool,
+        setup: &Setup,
         clock: Option<Clock>,
     ) -> anyhow::Result<Arc<Self>> {
         let api = ApiProxy::start(kubernetes.client().clone(), outside).await?;
@@ -68,7 +72,12 @@ impl Pod {
             folder: folder.to_owned(),
             args,
             operator: Mutex::default(),
-            jobs,
+            jobs: setup.jobs,
+            program: Mutex::new(if setup.released {
+                std::env::var("BATON_RELEASED_BINARY")?.into()
+            } else {
+                program()
+            }),
             rests: AtomicBool::new(false),
             starts: AtomicU32::new(0),
         };
@@ -103,9 +112,16 @@ impl Pod {
         environment.extend(self.jobs.then(|| "BATON_JOB_IMAGE=baton".to_owned()));
         environment.extend(self.clock.iter().flat_map(Clock::environment));
         self.starts.fetch_add(1, Ordering::Relaxed);
-        let started = Operator::start_on(Some(&self.host), &program(), &self.args, &environment, &self.log_file())?;
+        let program = self.program.lock().unwrap().clone();
+        let started = Operator::start_on(Some(&self.host), &program, &self.args, &environment, &self.log_file())?;
         *self.operator() = Some(started);
         Ok(())
+    }
+
+    /// Replaces the release by the binary under test.
+    pub fn upgrade(&self) -> anyhow::Result<()> {
+        *self.program.lock().unwrap() = program();
+        self.signal(Signal::Terminate)
     }
 
     fn failpoints(&self) -> PathBuf {

@@ -33,11 +33,16 @@ pub const TIMEOUT: Duration = Duration::from_secs(120);
 const STEADY: Duration = Duration::from_secs(2);
 
 /// Configuration of a scenario's environment.
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Setup {
     pub series: Series,
     pub replicas: u32,
     /// Number of required ACKs for lossless semi-sync, or `None` for asynchronous replication.
     pub acks: Option<u32>,
+    /// Whether detection is fast, and asynchronous replication stays so. Otherwise MySQL and Baton have their defaults.
+    pub tuned: bool,
+    /// Whether the operators begin as the last release.
+    pub released: bool,
     /// Additional fields for the MysqlCluster's spec.
     pub spec: Value,
     /// Number of servers that the spec lists, starting with the primary. Baton discovers the others.
@@ -73,6 +78,8 @@ impl Default for Setup {
             series: series(),
             replicas: 2,
             acks: Some(1),
+            tuned: true,
+            released: false,
             spec: json!({}),
             named: usize::MAX,
             writers: 8,
@@ -88,14 +95,21 @@ impl Default for Setup {
 }
 
 impl Setup {
+    /// Returns asynchronous servers that nobody has prepared, and a manifest with Baton's defaults.
+    pub fn untouched() -> Self {
+        let mut setup = Self { acks: None, tuned: false, ..Self::default() };
+        setup.more.push("--loose-persisted-globals-load=ON");
+        setup
+    }
+
     fn options(&self) -> Options {
         Options {
             place: Place::Network,
             semi_sync_acks: self.acks,
             // Use the values that Baton enforces. Otherwise it would restart the receivers just as the scenario starts.
-            heartbeat_ms: Some(500),
-            net_timeout_s: Some(5),
-            connect_retry_s: Some(1),
+            heartbeat_ms: self.tuned.then_some(500),
+            net_timeout_s: self.tuned.then_some(5),
+            connect_retry_s: self.tuned.then_some(1),
             more: self.more.iter().map(|option| (*option).to_owned()).collect(),
             volumes: self.volumes.clone(),
             clocks: self.clocks,
@@ -144,7 +158,7 @@ impl Testbed {
             let place = topology.add_host()?;
             outside = place.1;
             let clock = setup.clocks.then(|| Clock::new(folder.path(), &format!("clock-{number}"))).transpose()?;
-            pods.push(Pod::start(number, place, &kubernetes, folder.path(), setup.jobs, clock).await?);
+            pods.push(Pod::start(number, place, &kubernetes, folder.path(), &setup, clock).await?);
             if number == 0 {
                 // Ensure that operator 0 becomes the leader.
                 let led = |lease: &kube::core::DynamicObject| holder(lease).is_some();
@@ -175,10 +189,13 @@ impl Testbed {
 
     /// Applies the MysqlCluster from the setup, with the additional spec fields in `more`.
     pub async fn configure(&self, more: &Value) -> anyhow::Result<()> {
-        let mut spec = json!({
-            "detection": { "tier": "Fast", "replicationSettings": "Enforce" },
-            "routing": { "primaryService": SERVICE },
-        });
+        let mut spec = json!({ "routing": { "primaryService": SERVICE } });
+        if self.setup.tuned {
+            spec["detection"] = json!({ "tier": "Fast", "replicationSettings": "Enforce" });
+        }
+        if self.setup.tuned && self.setup.acks.is_none() {
+            spec["durability"] = json!({ "mode": "AsFound" });
+        }
         if self.has_proxy() {
             spec["routing"]["proxy"] = proxy_pods::settings(&self.kubernetes).await?;
         }

@@ -13,7 +13,7 @@ use baton::{
             action::ActionError,
             id::Epoch,
             observation::{Failure, FailureKind},
-            policy::{PromotionRule, ServerFacts},
+            policy::{Policy, PromotionRule, SemiSync, ServerFacts},
             time::Mono,
         },
     },
@@ -148,4 +148,24 @@ pub fn no_abort_after_possible_writes() -> bool {
         _ => None,
     });
     unfenced && !machine.record().phase.finished()
+}
+
+/// Checks that no other server is made writable while one that may have confirmed commits without semi-sync is down.
+pub fn server_that_started_alone_is_not_replaced() -> bool {
+    let mut cluster = cluster(0);
+    cluster.fail("p", FailureKind::Refused);
+    let seen = cluster.look();
+    let policy = Policy { auto: true, semi_sync: Some(SemiSync::AUTO), ..policy() };
+    let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
+    let mut machine = Machine::new(&seen, &policy, cause, Epoch(7), "a", seen.at);
+    let mut unfenced = false;
+    let verdict = drive(&mut machine, &seen, |effect| match asked(effect)? {
+        ("r1", action) if unfenced || action == "Unfence" => {
+            unfenced = true;
+            Some(Continue(unanswered(FailureKind::Refused)))
+        }
+        (_, "Unfence") => Some(Break(false)),
+        _ => None,
+    });
+    verdict.unwrap_or(unfenced)
 }

@@ -23,6 +23,8 @@ mod hung;
 #[path = "../../crates/baton-core/tests/model/recovery/missed.rs"]
 mod missed;
 mod pause;
+#[path = "../../crates/baton-core/tests/failover/protection.rs"]
+mod protection;
 mod relay_logs;
 mod routing;
 mod server_checks;
@@ -84,6 +86,11 @@ const CASES: &[Case] = &[
         Rule::HandsOverAll,
         "failed_steps::missing_transaction_causes_rollback",
         failed_steps::missing_transaction_causes_rollback,
+    ),
+    (
+        Rule::AloneWinner,
+        "failed_steps::server_that_started_alone_is_not_replaced",
+        failed_steps::server_that_started_alone_is_not_replaced,
     ),
     (Rule::OpenedStays, "failed_steps::no_abort_after_possible_writes", failed_steps::no_abort_after_possible_writes),
     (
@@ -212,7 +219,7 @@ fn disabling_any_safety_rule_is_detected() {
     for rule in Rule::ALL.iter().copied().filter(|rule| wanted.as_deref().is_none_or(|name| name == rule.name())) {
         let (name, began) = (rule.name(), Instant::now());
         let covered = COVERED.iter().find(|(covered, _)| *covered == rule).map(|(_, why)| *why);
-        let case = CASES.iter().find(|(of, ..)| *of == rule);
+        let case = CASES.iter().chain(protection::CASES).find(|(of, ..)| *of == rule);
         let case = case.filter(|(_, _, holds)| detects(rule, *holds)).map(|(_, name, _)| format!("`{name}`"));
         let detected_by = case.or_else(|| {
             let caught = search(rule, covered.map_or(most, |_| most / 10));

@@ -24,7 +24,7 @@ use baton::{
 use secrecy::ExposeSecret;
 
 use super::{
-    grants::{block, statements},
+    grants::statements,
     probes::{Watched, pace},
     setup::{account, options},
 };
@@ -62,7 +62,9 @@ fn lacks_account(wanted: bool) -> impl Fn(&ProbeResult) -> bool {
 async fn former_primary_replicates_with_account_read_from_its_replica() {
     let topology = Topology::start(&Options::new(Series::Mysql97, 1)).await.unwrap();
     let [primary, replica] = &topology.servers[..] else { panic!("two servers") };
-    for statement in statements(Series::Mysql97) {
+    let (reading, others): (Vec<_>, Vec<_>) =
+        statements(Series::Mysql97).into_iter().partition(|statement| statement.contains("slave_master_info"));
+    for statement in others {
         primary.query(&statement).await.unwrap();
     }
     topology.caught_up(replica, primary).await.unwrap();
@@ -74,7 +76,7 @@ async fn former_primary_replicates_with_account_read_from_its_replica() {
     let refused = watched.servers.act(primary.addr(), repoint.clone(), 5000).await;
     assert!(matches!(refused, Err(ActionError::Precondition { .. })), "{refused:?}");
 
-    for statement in block("-- replication-account") {
+    for statement in reading {
         primary.query(&statement).await.unwrap();
     }
     watched.until(lacks_account(false)).await.0.unwrap();

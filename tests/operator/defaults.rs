@@ -1,4 +1,4 @@
-//! Tests the five defaults that depend on `spec.instances`, as kubectl and GitOps tools see them.
+//! Tests the defaults that depend on other fields, as kubectl and GitOps tools see them.
 
 use std::fs;
 
@@ -7,26 +7,33 @@ use serde_json::{Value, json};
 
 use super::fixture::{API_SERVER, Fixture};
 
-const OF_SERVERS: [&str; 5] = ["AsFound", "Standard", "Report", "DetectOnly", "Never"];
+const OF_SERVERS: [&str; 5] = ["Auto", "Standard", "Enforce", "AfterRestart", "Never"];
 const OF_INSTANCES: [&str; 5] = ["SemiSync", "Fast", "Enforce", "Automatic", "Clone"];
 
 fn instances() -> Value {
     json!({ "count": 3, "image": "mysql:8.4", "storage": { "size": "1Gi" } })
 }
 
-/// Waits until the spec has the values `stored`, and the status has the values `effective`.
-async fn shows(fixture: &Fixture, name: &str, stored: Value, effective: [&str; 5]) {
-    let in_spec = ["durability/mode", "detection/tier", "detection/replicationSettings", "failover/readOnlyPrimary"];
+fn servers() -> Value {
+    let server = json!({ "host": "127.0.0.1", "port": free_port().unwrap().port() });
+    json!({ "servers": [server], "credentials": { "secretName": "accounts" } })
+}
+
+/// Waits until the spec has the durability mode `stored` and none of the other fields, and the status has the values
+/// `effective`.
+async fn shows(fixture: &Fixture, name: &str, stored: Option<&str>, effective: [&str; 5]) {
+    let others =
+        ["/detection/tier", "/detection/replicationSettings", "/failover/readOnlyPrimary", "/failover/rebuild"];
     let in_status = ["durabilityMode", "detectionTier", "replicationSettings", "readOnlyPrimary", "rebuild"];
     let is = async || {
         let cluster = fixture.cluster(name).await;
         let (spec, status) = (&cluster.data["spec"], &cluster.data["status"]);
-        let found = in_spec.iter().chain(&["failover/rebuild"]).map(|path| spec.pointer(&format!("/{path}")));
-        json!(found.collect::<Vec<_>>()) == stored
+        spec["durability"]["mode"].as_str() == stored
+            && others.iter().all(|path| spec.pointer(path).is_none())
             && in_status.map(|field| &status["effective"][field]) == effective
             && status["observedGeneration"] == json!(cluster.metadata.generation)
     };
-    fixture.until(&format!("{name} to have {stored} in its spec and {effective:?} in effect"), is).await;
+    fixture.until(&format!("{name} to have {stored:?} in its spec and {effective:?} in effect"), is).await;
 }
 
 /// Runs kubectl on the manifest of a cluster. Conflicts are not forced.
@@ -40,51 +47,47 @@ fn kubectl(fixture: &Fixture, words: &[&str], name: &str, spec: &Value) -> bool 
     result.inspect_err(|error| println!("{error}")).is_ok()
 }
 
-/// Takes a cluster from existing servers to instances, with client-side or server-side apply.
-async fn adopt(fixture: &Fixture, name: &str, mode: &[&str]) {
-    let apply = |spec: &Value| assert!(kubectl(fixture, &[&["apply"], mode].concat(), name, spec), "{spec}");
-    let server = json!({ "host": "127.0.0.1", "port": free_port().unwrap().port() });
-    let mut spec = json!({ "servers": [server], "credentials": { "secretName": "accounts" } });
-    apply(&spec);
-    shows(fixture, name, json!(OF_SERVERS), OF_SERVERS).await;
-    let test = r#"[{ "op": "test", "path": "/spec/durability/mode", "value": "AsFound" }]"#;
-    run("kubectl", &["-n", fixture.namespace(), "patch", "myc", name, "--type", "json", "-p", test]).unwrap();
+/// Stores the defaults as the releases up to dc66a1c did.
+fn store_defaults(fixture: &Fixture, name: &str) {
+    let written =
+        "detection.replicationSettings,detection.tier,durability.mode,failover.readOnlyPrimary,failover.rebuild";
+    let patch = json!({
+        "metadata": { "annotations": { "mysql.baton.dev/defaulted": written } },
+        "spec": {
+            "durability": { "mode": "AsFound" },
+            "detection": { "tier": "Standard", "replicationSettings": "Report" },
+            "failover": { "readOnlyPrimary": "DetectOnly", "rebuild": "Never" },
+        },
+    });
+    let words = ["patch", "myc", name, "--field-manager=baton-defaults", "--type=merge", "-p", &patch.to_string()];
+    run("kubectl", &[&["-n", fixture.namespace()], &words[..]].concat()).unwrap();
+}
+
+/// Upgrades two clusters that are managed with client-side or server-side apply. One asks for `AsFound`.
+async fn upgrade(fixture: &Fixture, name: &str, mode: &[&str]) {
+    let (plain, mut explicit, kept) = (servers(), servers(), format!("{name}-kept"));
+    explicit["durability"] = json!({ "mode": "AsFound" });
+    for (name, spec) in [(name, &plain), (&kept, &explicit)] {
+        assert!(kubectl(fixture, &[&["apply"], mode].concat(), name, spec), "{spec}");
+        store_defaults(fixture, name);
+    }
+    shows(fixture, name, None, OF_SERVERS).await;
+    shows(fixture, &kept, Some("AsFound"), ["AsFound", "Standard", "Report", "AfterRestart", "Never"]).await;
     // A status write between the two reads of `kubectl diff` shows up as a difference.
-    fixture.until("no drift", async || kubectl(fixture, &[&["diff"], mode].concat(), name, &spec)).await;
+    fixture.until("no drift", async || kubectl(fixture, &[&["diff"], mode].concat(), name, &plain)).await;
 
-    // The manifest can set another value without a conflict, and the default returns when it no longer does.
-    spec["detection"] = json!({ "tier": "Relaxed" });
-    apply(&spec);
-    let relaxed = ["AsFound", "Relaxed", "Report", "DetectOnly", "Never"];
-    shows(fixture, name, json!(relaxed), relaxed).await;
-    spec["detection"] = json!({ "writeCanary": "Disabled" });
-    apply(&spec);
-    shows(fixture, name, json!(OF_SERVERS), OF_SERVERS).await;
-
-    // The operator's write has left the manifest's fields to their owner, who can still remove them.
-    spec.as_object_mut().unwrap().remove("detection");
-    apply(&spec);
-    shows(fixture, name, json!(OF_SERVERS), OF_SERVERS).await;
-    assert_ne!(fixture.cluster(name).await.data["spec"]["detection"]["writeCanary"], "Disabled");
-
-    // A value in the manifest survives the adoption, even if it equals the default.
-    (spec["instances"], spec["failover"]) = (instances(), json!({ "rebuild": "Never" }));
-    apply(&spec);
-    let explicit = json!([null, null, null, null, "Never"]);
-    shows(fixture, name, explicit.clone(), OF_SERVERS).await;
-    spec.as_object_mut().unwrap().retain(|field, _| field != "servers" && field != "credentials");
-    apply(&spec);
-    shows(fixture, name, explicit, ["SemiSync", "Fast", "Enforce", "Automatic", "Never"]).await;
+    assert!(kubectl(fixture, &[&["apply"], mode].concat(), name, &json!({ "instances": instances() })));
+    shows(fixture, name, None, OF_INSTANCES).await;
 }
 
 #[tokio::test]
-async fn existing_servers_read_back_their_defaults_and_instances_keep_their_own() {
+async fn defaults_are_in_the_status_and_stored_ones_leave_the_spec() {
     let _shared = API_SERVER.read().await;
     let fixture = Fixture::with("defaults", &["--instance-image=baton"]).await;
     assert!(kubectl(&fixture, &["create"], "new", &json!({ "instances": instances() })));
     tokio::join!(
-        shows(&fixture, "new", json!([null, null, null, null, null]), OF_INSTANCES),
-        adopt(&fixture, "client-side", &[]),
-        adopt(&fixture, "server-side", &["--server-side", "--field-manager=kustomize-controller"]),
+        shows(&fixture, "new", None, OF_INSTANCES),
+        upgrade(&fixture, "client-side", &[]),
+        upgrade(&fixture, "server-side", &["--server-side", "--field-manager=kustomize-controller"]),
     );
 }

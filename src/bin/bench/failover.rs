@@ -63,8 +63,7 @@ pub(crate) async fn measure(
 
 /// Returns the servers' options. With `heartbeat`, the replicas get the settings of orchestrator's users.
 pub(crate) fn options(scenario: &Scenario, heartbeat: bool) -> Options {
-    let mut options = Options { place: Place::Network, ..Options::new(Series::Mysql80, 3) };
-    options.semi_sync_acks = scenario.semi_sync.then_some(1);
+    let mut options = Options { place: Place::Network, ..Options::new(Series::Mysql80, 2) };
     // The test fixtures shrink these. They are set to MySQL's defaults again.
     let defaults =
         ["--innodb-buffer-pool-size=128M", "--innodb-log-buffer-size=16M", "--innodb-redo-log-capacity=100M"];
@@ -81,11 +80,19 @@ async fn start_servers(scenario: &Scenario, heartbeat: bool) -> anyhow::Result<T
     Ok(topology)
 }
 
-/// Starts the direct clients, and waits for a random part of a second, so that the fault falls anywhere between probes.
+pub(crate) fn next_name() -> String {
+    format!("shop-{}", CLUSTERS.fetch_add(1, Ordering::Relaxed))
+}
+
+/// Waits for Baton, and for a random part of a second, so that a fault falls anywhere between probes.
+pub(crate) async fn settle() {
+    tokio::time::sleep(Duration::from_millis(SETTLE_MS + RandomState::new().hash_one(0) % 1000)).await;
+}
+
 async fn start_clients(topology: Topology) -> anyhow::Result<Trial> {
     let config = Config { writers: 4, pooled: true, ..Config::new(topology.addresses()) };
     let trial = Trial::begin(topology, config).await?;
-    tokio::time::sleep(Duration::from_millis(SETTLE_MS + RandomState::new().hash_one(0) % 1000)).await;
+    settle().await;
     Ok(trial)
 }
 
@@ -110,9 +117,12 @@ pub(crate) async fn by_baton(
     scenario: &Scenario,
     settings: Option<&Settings>,
 ) -> anyhow::Result<Run> {
-    let name = format!("shop-{}", CLUSTERS.fetch_add(1, Ordering::Relaxed));
+    let name = next_name();
     let mut topology = start_servers(scenario, scenario.heartbeat).await?;
     let mut spec = json!({"routing": {"primaryService": name}});
+    if scenario.asynchronous {
+        spec["durability"] = json!({"mode": "AsFound"});
+    }
     if scenario.fast {
         spec["detection"] = json!({"tier": "Fast", "replicationSettings": "Enforce"});
     }

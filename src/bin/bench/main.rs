@@ -8,6 +8,7 @@ mod load;
 mod manager;
 mod monitoring;
 mod overload;
+mod protection;
 mod proxy;
 mod runbook;
 mod scenario;
@@ -47,6 +48,9 @@ struct Settings {
     /// Number of failovers per case. The table shows their median.
     #[arg(long, default_value_t = 3)]
     runs: u32,
+    /// Number of faults in the case `losses`.
+    #[arg(long, default_value_t = 200)]
+    faults: usize,
     /// Number of switchovers in the case `proxy-switchovers`.
     #[arg(long, default_value_t = 100)]
     switchovers: u32,
@@ -100,6 +104,7 @@ async fn run(settings: &Settings) -> anyhow::Result<()> {
         .iter()
         .map(|scenario| scenario.name)
         .chain([proxy::SWITCHOVERS, proxy::OVERLOAD, proxy::THROUGHPUT, monitoring::NAME, sharding::NAME])
+        .chain(protection::CASES)
         .chain(runbook::CASES)
         .collect();
     if let Some(unknown) = settings.only.iter().find(|name| !cases.contains(&name.as_str())) {
@@ -115,6 +120,7 @@ async fn run(settings: &Settings) -> anyhow::Result<()> {
         for scenario in SCENARIOS.iter().filter(|scenario| settings.includes(scenario.name)) {
             failover::measure(settings, &kubernetes, scenario, &mut table).await?;
         }
+        protection::measure(settings, &kubernetes, &mut table).await?;
         proxy::measure(settings, &kubernetes, &mut table).await?;
         if settings.includes(monitoring::NAME) {
             monitoring::measure(settings, &mut table).await?;

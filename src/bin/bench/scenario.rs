@@ -19,7 +19,8 @@ pub(crate) struct Scenario {
     pub(crate) label: &'static str,
     pub(crate) fault: Fault,
     pub(crate) load: Load,
-    pub(crate) semi_sync: bool,
+    /// Whether the cluster has `durability.mode: AsFound`.
+    pub(crate) asynchronous: bool,
     /// Whether the cluster has `detection: {tier: Fast, replicationSettings: Enforce}`.
     pub(crate) fast: bool,
     /// Whether the replicas have the settings of orchestrator's users, such as a heartbeat of 1 s.
@@ -37,7 +38,7 @@ pub(crate) const KILL: Scenario = Scenario {
     label: "Primary killed",
     fault: Fault::Kill,
     load: Load::Light,
-    semi_sync: false,
+    asynchronous: false,
     fast: false,
     heartbeat: false,
     tuned_service: false,
@@ -53,7 +54,7 @@ pub(crate) const SCENARIOS: [Scenario; 12] = [
     KILL,
     Scenario { name: "kill-proxy", label: "Primary killed, with the proxy", proxy: true, like: None, ..KILL },
     Scenario { name: "kill-tuned", label: "Primary killed, tuned", ..TUNED },
-    Scenario { name: "semi-sync", label: "Primary killed, semi-sync", semi_sync: true, like: None, ..KILL },
+    Scenario { name: "as-found", label: "Primary killed, asynchronous", asynchronous: true, ..KILL },
     Scenario {
         name: "saturated",
         label: "Primary killed, saturating load",

@@ -65,7 +65,8 @@ impl Table {
 
 /// Formats the value of another program, with its ratio to Baton's.
 fn compared(other: Option<f64>, own: f64, unit: &str) -> String {
-    other.map(|other| format!("{other:.0} {unit} ({:.1}×)", other / own)).unwrap_or_default()
+    let ratio = |other: f64| if own > 0.0 { format!(" ({:.1}×)", other / own) } else { String::new() };
+    other.map(|other| format!("{other:.0} {unit}{}", ratio(other))).unwrap_or_default()
 }
 
 impl fmt::Display for Table {

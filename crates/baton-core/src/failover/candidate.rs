@@ -127,7 +127,7 @@ pub enum NoCandidate {
     /// Every eligible replica lacks transactions that the old primary had long before it failed.
     #[error(
         "every eligible replica lacks more than the last 10 s of the old primary's transactions ({0} missing); to \
-         accept that, use `kubectl baton recover`, or set failover.dataLoss to Accept"
+         accept that, set failover.dataLoss to Accept"
     )]
     OldLoss(u64),
     /// Data loss is neither known nor ruled out, and `failover.dataLoss` is `Refuse`.

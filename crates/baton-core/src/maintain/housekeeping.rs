@@ -58,12 +58,10 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
         let repoints = || reconnecting::due(snapshot, policy, last, (addr, seen), primary_addr);
         of_record.or_else(repoints).or_else(|| settings(snapshot, policy, addr, seen, primary_addr))
     };
-    // A former primary is fenced even under maintenance or during its rebuild, unless it has become a replica.
     let allowed = |planned: &PlannedAction| {
-        let is_replica =
-            || snapshot.leads_to(&planned.server, primary_addr) && policy.maintenance.contains(&planned.server);
         let fences = matches!(planned.action, Action::Fence | Action::GoOffline);
-        policy.exclusion_reason(&planned.server).is_none() || fences && !is_replica()
+        policy.exclusion_reason(&planned.server).is_none()
+            || fences && !failover::is_spared(snapshot, policy, &planned.server)
     };
     let due = others.filter_map(|(addr, state)| planned(addr, state.answering()?)).filter(allowed);
     let mut due: Vec<_> = leftover.into_iter().chain(due).collect();

@@ -22,6 +22,7 @@ mod long_binlog;
 mod maintenance;
 mod overload;
 mod properties;
+mod protection;
 mod readdressed;
 mod records;
 mod regressions;

@@ -12,4 +12,5 @@
 )]
 
 mod election;
+mod protection;
 mod recovery;

@@ -285,13 +285,19 @@ impl Fleet {
             self.fail(|| format!("rebuild: server {index} has an incomplete clone and is made writable"));
         }
         let newest = self.newest_epoch(index);
-        if newest != writable_epoch {
+        // A rollback without replicas does not wait for its epoch row. Commits wait until the protection is lowered.
+        let will_lower = self.lowers && self.servers[index].waits_for() > 0 && newest <= writable_epoch;
+        if newest != writable_epoch && !will_lower {
             self.fail(|| {
                 format!("I8: server {index} is made writable in epoch {writable_epoch} but has epoch {newest}")
             });
         }
         // In a switchover between two servers, the ACKs start only when the old primary has rejoined.
-        if self.servers.len() > 2 && self.servers[index].waits_for() > 0 && !self.servers[index].ack_proven {
+        if self.servers.len() > 2
+            && self.servers[index].waits_for() > 0
+            && !self.servers[index].ack_proven
+            && !will_lower
+        {
             self.fail(|| format!("I6: server {index} is made writable before a commit on it got an ACK"));
         }
         let written = |server: &super::server::Server| !server.executed.is_empty();

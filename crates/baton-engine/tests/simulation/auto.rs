@@ -18,6 +18,7 @@ use super::{
 /// protection is lowered and raised while the other faults happen.
 pub fn draw(random: &mut Random, is_kept: bool, fleet: &mut Fleet, policy: &mut Policy, plan: &mut Vec<Fault>) {
     (policy.auto, policy.semi_sync, fleet.semi_sync) = (true, Some(SemiSync::AUTO), true);
+    fleet.lowers = !is_kept;
     policy.failover.read_only = ReadOnlyPrimary::AfterRestart;
     for server in &mut fleet.servers {
         server.config.boots_fenced = true;

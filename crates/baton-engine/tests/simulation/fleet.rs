@@ -63,6 +63,7 @@ pub struct Confirmation {
 }
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Fleet {
     pub now: u64,
     pub servers: Vec<Server>,
@@ -75,6 +76,8 @@ pub struct Fleet {
     pub lists_replicas: bool,
     /// Whether lossless semi-sync is in effect, so that no confirmed commit may be lost.
     pub semi_sync: bool,
+    /// Whether Baton turns semi-sync off while no replica can send ACKs.
+    pub lowers: bool,
     pub queue: BTreeMap<(u64, u64), Event>,
     pub random: Random,
     sequence: u64,
@@ -114,6 +117,7 @@ impl Fleet {
             untuned: false,
             lists_replicas: false,
             semi_sync,
+            lowers: false,
             queue: BTreeMap::new(),
             random,
             sequence: 0,

@@ -22,7 +22,7 @@ pub(super) const GROUPS: &[Group] = &[
     group(
         Field(
             "failover.readOnlyPrimary",
-            "`Automatic` if the setting applies and you pass `--automatic`, otherwise `DetectOnly`",
+            "`Automatic` if the setting applies and you pass `--automatic`, otherwise Baton's default",
         ),
         &[("RecoverNonWriteableMaster", Flag)],
     ),

@@ -268,7 +268,7 @@ codes! {
     NotEnoughValidSemiSyncReplicas, "NotEnoughValidSemiSyncReplicasStructureWarning",
         Warning, Nothing, structure, Primary,
         "Semi-sync fell back to asynchronous replication because too few semi-sync replicas are connected.",
-        "Bring the semi-sync replicas back online, or set durability.mode to SemiSync so that Baton manages them.";
+        "Bring the semi-sync replicas back online, or remove durability.mode: AsFound so that Baton manages them.";
     NoLoggingReplicas, "NoLoggingReplicasStructureWarning", Warning, Nothing, structure, Any,
         "No replica writes replicated transactions to its binary log, so none can be promoted.",
         "Enable log_bin and log_replica_updates on the replicas, and restart them.";

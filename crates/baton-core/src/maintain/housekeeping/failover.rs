@@ -1,6 +1,14 @@
 //! Plans the follow-up of a failover: fences and rejoins the old primary, and repoints replicas that missed the
 //! failover.
 
+/// Checks whether maintenance exempts a former primary from its fence. That requires that it has become a replica, or that
+/// only administrators can write to it, as for a restore.
+pub(super) fn is_spared(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
+    let is_replica = || snapshot.primary.as_ref().is_some_and(|primary| snapshot.leads_to(addr, primary));
+    let is_read_only = || snapshot.last(addr).is_some_and(|seen| seen.settings.read_only);
+    policy.maintenance.contains(addr) && (is_replica() || is_read_only())
+}
+
 #[cfg(test)]
 mod tests;
 
@@ -227,8 +235,7 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
     let lost = record.left().chain([&record.old_primary]).collect::<BTreeSet<_>>();
     let open = |addr: &&ServerAddr| {
         let seen = snapshot.servers.get(*addr).and_then(|state| state.answering());
-        let is_replica = snapshot.primary.as_ref().is_some_and(|primary| snapshot.leads_to(addr, primary));
-        let exempt = policy.maintenance.contains(*addr) && is_replica || snapshot.primary.as_ref() == Some(*addr);
+        let exempt = is_spared(snapshot, policy, addr) || snapshot.primary.as_ref() == Some(*addr);
         let lost = |seen: &Observation| !seen.channels.is_empty() || record.missed_by(seen);
         !exempt && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
     };

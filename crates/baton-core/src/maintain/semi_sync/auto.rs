@@ -177,10 +177,9 @@ pub fn unproven(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> O
     let cause = match durable(snapshot, policy) {
         Some(durable) => durable.message,
         None if policy.semi_sync.is_none() => "MySQL 5.6 has no lossless semi-sync; upgrade it".to_owned(),
-        None => format!(
-            "{primary} may have confirmed commits without a semi-sync ACK; bring it back, or choose a new primary with \
-             `kubectl baton recover`"
-        ),
+        None => {
+            format!("{primary} may have confirmed commits without a semi-sync ACK; bring it back, or force a failover")
+        }
     };
     Some(format!(
         "no automatic failover starts, because it could lose confirmed writes: {cause}; to accept such a loss, set \

@@ -124,7 +124,13 @@ impl<'a> Context<'a> {
             kept.contains(addr) && away_ms < UNREACHABLE_MS && !(self.spec.lowers && is_gone)
         };
         let present = self.choose(&kept, |addr, state| here(state) || soon(addr, state));
-        let serve = present.ackers.iter().filter(|addr| self.snapshot.servers.get(*addr).is_some_and(here)).count();
+        // While no commit waits for ACKs, a member has time to reconnect.
+        let is_off = self.spec.lowers && self.seen.semi_sync.source.as_ref().is_none_or(|source| !source.enabled);
+        let connects = |channel: &Channel| channel.receiver == Receiver::Connecting && channel.receiver_error.is_none();
+        let serves = |state: &ServerState| {
+            here(state) || is_off && state.answering().is_some_and(|seen| seen.channels.iter().any(connects))
+        };
+        let serve = present.ackers.iter().filter(|addr| self.snapshot.servers.get(*addr).is_some_and(serves)).count();
         if self.enough(serve) || present.unmet.as_ref().is_some_and(Unmet::hopeless) {
             return present;
         }
