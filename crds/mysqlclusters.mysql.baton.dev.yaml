@@ -524,7 +524,8 @@ spec:
                     description: |-
                       Handling of replica settings that delay the detection of a hung primary. Report: Baton reports them as
                       DetectionDefeated. Enforce: Baton sets SOURCE_HEARTBEAT_PERIOD, SOURCE_CONNECT_RETRY and replica_net_timeout on
-                      the primary's replicas. Default: Report, or Enforce with instances alone.
+                      the primary's replicas. Default: Enforce, or Report for existing servers with durability.mode AsFound or
+                      failover.mode DetectOnly.
                     enum:
                     - Report
                     - Enforce
@@ -615,7 +616,8 @@ spec:
                     description: |-
                       Networks to which discovery is limited, for example 10.20.0.0/16 or 2001:db8::/32. Baton does not send its
                       password to a discovered server outside them, and a discovered host name must resolve into them. Listed servers
-                      and selected pods are exempt. Default: no limit.
+                      and selected pods are exempt. Default: the listed servers, those that Baton found at its first contact with the
+                      cluster, and their subnets (/24 for IPv4, /64 for IPv6).
                     items:
                       maxLength: 64
                       minLength: 1
@@ -649,11 +651,13 @@ spec:
                     type: integer
                   mode:
                     description: |-
-                      AsFound: Baton reports what the servers' semi-sync settings guarantee and does not change them.
-                      SemiSync: Baton configures and maintains lossless semi-sync. It enables the source side only on the primary, and
-                      the replica side on acks + 1 promotable replicas, so that one can fail without blocking commits. Default: AsFound, or
-                      SemiSync with instances alone and a count above 1. One or two instances with AsFound replicate asynchronously.
+                      Auto: Baton keeps lossless semi-sync on whenever a replica can send ACKs, lets writes go on when none can, and
+                      fails over only if no confirmed commit is lost. It does so only while failover.mode is Automatic. SemiSync: commits
+                      always wait for acks replicas. AsFound: Baton does not change semi-sync, and a failover may lose the last commits.
+                      One or two instances with AsFound replicate asynchronously. Default: Auto, or with instances alone AsFound for one
+                      and SemiSync from three on.
                     enum:
+                    - Auto
                     - AsFound
                     - SemiSync
                     type: string
@@ -673,7 +677,6 @@ spec:
                   blockPeriod: 1h
                   detachLost: true
                   executor: Operator
-                  intermediate: Automatic
                   keepRecords: 20
                   mode: Automatic
                   oldPrimary: Rejoin
@@ -698,9 +701,7 @@ spec:
                         24h
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   dataLoss:
-                    description: |-
-                      Policy for a failover that may lose confirmed commits. If it is unset, Baton refuses only when the primary uses
-                      semi-sync and transactions are known to be missing.
+                    description: Policy for a failover that may lose confirmed commits.
                     enum:
                     - Refuse
                     - Accept
@@ -802,11 +803,9 @@ spec:
                     - message: failover.export must have exactly one of volumeClaimName and s3
                       rule: has(self.volumeClaimName) != has(self.s3)
                   intermediate:
-                    default: Automatic
                     description: |-
-                      Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic (default):
-                      Baton moves its replicas to another source, even if mode is DetectOnly. DetectOnly: Baton only reports the
-                      failure.
+                      Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic: Baton
+                      moves its replicas to another source. DetectOnly: Baton only reports the failure. Default: the value of mode.
                     enum:
                     - Automatic
                     - DetectOnly
@@ -851,12 +850,13 @@ spec:
                     type: integer
                   readOnlyPrimary:
                     description: |-
-                      Handling of a read-only primary, for example after all servers restarted. Automatic: Baton makes it writable if
-                      no other server has transactions that it lacks, at most once per blockPeriod. Not supported on MariaDB.
-                      DetectOnly: Baton only reports it. Default: DetectOnly, or Automatic with instances alone. blockPeriod does not
-                      apply to an instance.
+                      Handling of a read-only primary. Baton makes it writable only if it has every confirmed commit. AfterRestart: only
+                      if it has been read-only since it started. Automatic: whatever has made it read-only, at most once per blockPeriod
+                      unless it is an instance. DetectOnly: Baton only reports it. Default: AfterRestart, or DetectOnly if mode is
+                      DetectOnly, or Automatic with instances alone.
                     enum:
                     - Automatic
+                    - AfterRestart
                     - DetectOnly
                     type: string
                   rebuild:
@@ -1357,7 +1357,7 @@ spec:
                     description: "If true, promote waits neither for the source nor for the comparison. Default: false."
                     type: boolean
                   allowPlaintext:
-                    description: "If true, the connections need not use TLS. Default: false."
+                    description: "If true, the connections need not use TLS, unless the Secret has ca.crt. Default: false."
                     type: boolean
                   dryRun:
                     description: |-
@@ -2364,7 +2364,7 @@ spec:
                   deleteWhenPruned:
                     description: |-
                       If true, a MysqlFleet that prunes this cluster also deletes its DNS names and Consul keys, unless they point to
-                      another cluster. Default: false.
+                      another cluster. The fleet waits until the primary takes no writes. Default: false.
                     type: boolean
                   dns:
                     description: >-
@@ -2413,7 +2413,7 @@ spec:
                   maxReplicaLag:
                     description: |-
                       Replication lag above which a replica is removed from read routing, for example 10s. The replica returns when
-                      its lag drops to half this value. Default: no limit.
+                      its lag drops to half this value. Default: 60s.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                     type: string
@@ -2424,8 +2424,9 @@ spec:
                       rule: self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$')
                   minReadable:
                     description: |-
-                      Minimum number of replicas to keep in read routing even if they exceed maxReplicaLag. Baton prefers replicas
-                      that already serve reads, then those with the least lag. Default: 1.
+                      Minimum number of replicas to keep in read routing even if they are stopped or exceed maxReplicaLag. Baton
+                      prefers replicas that already serve reads, then those with the least lag. By default no such replica is kept.
+                      While no replica is left, readers get the primary, unless this is 0.
                     maximum: 64.0
                     minimum: 0.0
                     type: integer
@@ -2746,8 +2747,8 @@ spec:
                   replicaService:
                     description: |-
                       Name of a Service for reads that Baton creates and keeps pointed at the replicating replicas. Replicas that are
-                      under maintenance, quarantined or delayed (SOURCE_DELAY) are excluded. Baton does not modify an existing Service
-                      that it did not create.
+                      under maintenance, quarantined or delayed (SOURCE_DELAY) are excluded. While no replica is left, it points to
+                      the primary. Baton does not modify an existing Service that it did not create.
                     maxLength: 57
                     minLength: 1
                     pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
@@ -3174,7 +3175,7 @@ spec:
                       on the primary side, so both sides need the same username and password.
                     properties:
                       allowPlaintext:
-                        description: "If true, the connections need not use TLS. Default: false."
+                        description: "If true, the connections need not use TLS, unless the Secret has ca.crt. Default: false."
                         type: boolean
                       host:
                         description: Host name or IP address, which the instances must be able to reach.
@@ -3227,7 +3228,7 @@ spec:
                   caSecretName:
                     description: |-
                       Name of a Secret in this namespace with the CA certificate in the key ca.crt. Required for mode VerifyCA and
-                      VerifyIdentity. With Preferred or Required it is ignored, and the TlsVerified condition reports CaNotUsed.
+                      VerifyIdentity. If it is set, Baton always requires TLS and verifies the certificates.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -3247,12 +3248,13 @@ spec:
                   mode:
                     default: Preferred
                     description: |-
-                      Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails.
+                      Disabled: no TLS. Preferred (default): TLS, or plaintext if the server has no TLS or the handshake fails,
+                      but never for a server that has had TLS.
                       Required: TLS with any certificate. VerifyCA: the server's certificate must be signed by the CA in caSecretName.
                       VerifyIdentity: it must also match the server's name. In this version, Baton's own connections check the name
                       under VerifyCA too. The mode also applies to a replication channel that Baton creates, unless it can copy the
-                      TLS settings of another replica. With instances alone and no caSecretName, Preferred and Required verify the
-                      certificates as VerifyCA does.
+                      TLS settings of another replica. With caSecretName, or with instances alone, Preferred and Required act as
+                      VerifyCA.
                     enum:
                     - Disabled
                     - Preferred
@@ -3288,14 +3290,12 @@ spec:
                 !has(self.servers)
             - message: servers and podSelector require credentials
               rule: has(self.credentials) || !has(self.servers) && !has(self.podSelector)
-            - message: "two instances require an explicit durability.mode: with SemiSync, commits stop while either server is down; with AsFound, a failover can lose confirmed writes"
-              rule: "!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count != 2 || has(self.durability.mode)"
             - message: durability.acks and durability.zones require durability.mode SemiSync
-              rule: "!(has(self.durability.acks) || has(self.durability.zones)) || (has(self.durability.mode) ? self.durability.mode == 'SemiSync' : has(self.instances) && !has(self.servers) && !has(self.podSelector) && self.instances.count > 1)"
+              rule: "!(has(self.durability.acks) || has(self.durability.zones)) || (has(self.durability.mode) ? self.durability.mode == 'SemiSync' : has(self.instances) && !has(self.servers) && !has(self.podSelector) && self.instances.count > 2)"
             - message: >-
                 with durability.mode SemiSync, instances.count must be greater than
                 durability.acks
-              rule: "!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count < 1 || (has(self.durability.mode) ? self.durability.mode != 'SemiSync' : self.instances.count == 1) || self.instances.count > (has(self.durability.acks) ? self.durability.acks : 1)"
+              rule: "!has(self.instances) || has(self.servers) || has(self.podSelector) || self.instances.count < 1 || (has(self.durability.mode) ? self.durability.mode != 'SemiSync' : self.instances.count <= 2) || self.instances.count > (has(self.durability.acks) ? self.durability.acks : 1)"
             - message: >-
                 failover.rebuild Clone requires failover.oldPrimary Rejoin and failover.export,
                 which exports errant transactions before the clone overwrites them
@@ -3548,7 +3548,9 @@ spec:
                     description: Value of spec.detection.tier.
                     type: string
                   durabilityMode:
-                    description: Value of spec.durability.mode.
+                    description: >-
+                      Value of spec.durability.mode. Auto becomes AsFound if spec.failover.mode is
+                      DetectOnly.
                     type: string
                   readOnlyPrimary:
                     description: Value of spec.failover.readOnlyPrimary.
@@ -4093,6 +4095,67 @@ spec:
                     description: Minimum number of semi-sync ACKs that a commit on the primary waits for.
                     minimum: 0.0
                     type: integer
+                  auto:
+                    description: State of durability.mode Auto.
+                    properties:
+                      epoch:
+                        description: Epoch to which status.semiSync applies.
+                        minimum: 0.0
+                        type: integer
+                      found:
+                        description: >-
+                          Semi-sync settings from before Baton's first change, which it restores when it
+                          stops managing them.
+                        properties:
+                          ackers:
+                            description: Addresses of the servers with rpl_semi_sync_replica_enabled.
+                            items:
+                              type: string
+                            type: array
+                          afterSync:
+                            description: True if rpl_semi_sync_source_wait_point was AFTER_SYNC.
+                            type: boolean
+                          enabled:
+                            description: rpl_semi_sync_source_enabled on the primary.
+                            type: boolean
+                          timeoutMs:
+                            description: rpl_semi_sync_source_timeout, in milliseconds.
+                            minimum: 0.0
+                            type: integer
+                          waitCount:
+                            description: rpl_semi_sync_source_wait_for_replica_count.
+                            minimum: 0.0
+                            type: integer
+                          waitNoReplica:
+                            description: rpl_semi_sync_source_wait_no_replica.
+                            type: boolean
+                        required:
+                        - afterSync
+                        - enabled
+                        - timeoutMs
+                        - waitCount
+                        - waitNoReplica
+                        type: object
+                      protected:
+                        description: |-
+                          True if every commit that source has confirmed is on one of the ackers. It counts only if epoch equals
+                          status.epoch. Otherwise the primary is alone, and is not replaced automatically.
+                        type: boolean
+                      revision:
+                        description: Number of writes of status.semiSync.
+                        minimum: 0.0
+                        type: integer
+                    required:
+                    - epoch
+                    - found
+                    - protected
+                    - revision
+                    type: object
+                  persistedReadOnly:
+                    description: server_uuid of the servers on which Baton may have persisted super_read_only.
+                    items:
+                      type: string
+                    type: array
                   source:
                     description: Address of the primary that this configuration applies to.
                     type: string
@@ -4148,6 +4211,11 @@ spec:
                     state:
                       description: "Result of Baton's probes: Answering, Unreachable or Unknown."
                       type: string
+                    tls:
+                      description: |-
+                        True if Baton has connected to the server with TLS. It then never connects in plaintext, unless tls.mode is
+                        Disabled.
+                      type: boolean
                     version:
                       description: MySQL or MariaDB version.
                       type: string

@@ -209,6 +209,17 @@ spec:
                       True if the old primary confirmed no commit to a client without waitCount ACKs
                       (lossless semi-sync).
                     type: boolean
+                  revision:
+                    description: >-
+                      Revision of the cluster's status.semiSync that proved this, with
+                      durability.mode Auto.
+                    minimum: 0.0
+                    type: integer
+                  startsAlone:
+                    description: >-
+                      True if the new primary becomes writable without semi-sync, which Baton enables
+                      after the recovery.
+                    type: boolean
                   unknownAckers:
                     default: 0
                     description: Number of further semi-sync replicas that Baton could not identify.
@@ -522,6 +533,11 @@ spec:
                 type: object
               promotedSet:
                 description: GTID set of the new primary at its promotion.
+                type: string
+              requiredSet:
+                description: |-
+                  The part of oldPrimarySet that was 10 seconds old. Without lossless semi-sync, the new primary must have it unless
+                  spec.failover.dataLoss is Accept.
                 type: string
               restingReplicas:
                 description: |-

@@ -70,6 +70,7 @@ spec:
                   after:
                     description: |-
                       Time for which a cluster must be missing from the inventory before its MysqlCluster is deleted, for example 24h.
+                      For a cluster with Services or routing.deleteWhenPruned, the time counts only while its primary takes no writes.
                       Default: never delete.
                     maxLength: 20
                     pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
@@ -297,9 +298,9 @@ spec:
                   type: string
                 type: array
               warnings:
-                description: >-
-                  Parts of the inventory that were ignored or guessed, such as unknown columns.
-                  They do not affect Ready.
+                description: |-
+                  Parts of the inventory that were ignored or guessed, such as unknown columns, and clusters that are not pruned
+                  because they take writes. They do not affect Ready.
                 items:
                   type: string
                 type: array

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 dev/tools.sh
 command -v sysbench >/dev/null || apt-get install --yes --no-install-recommends sysbench >&2
-for series in 5.7 8.0 8.4 mariadb; do dev/mysql/fetch.sh "$series" >/dev/null; done
+for series in 5.7 8.0 8.4 mariadb10.11; do dev/mysql/fetch.sh "$series" >/dev/null; done
 for name in knotd haproxy-3 mysqlrouter; do dev/debian/fetch.sh "$name" >/dev/null; done
 dev/images/mysql-rootfs.sh >/dev/null
 # For the idle connections of the proxy.

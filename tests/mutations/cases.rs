@@ -1,7 +1,6 @@
 //! Checks for safety rules whose removal does not break an invariant by itself. Each function returns whether its rule
 //! is in effect.
 
-use baton::core::model::policy::ReadOnlyPrimary;
 use std::collections::{BTreeMap, BTreeSet};
 
 use baton::{
@@ -19,7 +18,7 @@ use baton::{
         model::{
             gtid::GtidSet,
             observation::{FailureKind, Receiver},
-            policy::PromotionRule,
+            policy::{PromotionRule, ReadOnlyPrimary},
             time::Mono,
             version::Version,
         },

@@ -656,9 +656,7 @@ groups:
       code: NotEnoughValidSemiSyncReplicas
       severity: info
     annotations:
-      description: >-
-        Bring the semi-sync replicas back online, or set durability.mode to SemiSync so
-        that Baton manages them.
+      description: "Bring the semi-sync replicas back online, or remove durability.mode: AsFound so that Baton manages them."
       runbook_url: docs/analyses.md#notenoughvalidsemisyncreplicas
       summary: "{{ $labels.cluster }}: Semi-sync fell back to asynchronous replication because too few semi-sync replicas are connected."
   - alert: BatonNoLoggingReplicas

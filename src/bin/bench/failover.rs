@@ -62,7 +62,7 @@ pub(crate) async fn measure(
 }
 
 /// Returns the servers' options. With `heartbeat`, the replicas get the settings of orchestrator's users.
-pub(crate) fn options(scenario: &Scenario, heartbeat: bool) -> Options {
+pub(crate) fn options(heartbeat: bool) -> Options {
     let mut options = Options { place: Place::Network, ..Options::new(Series::Mysql80, 2) };
     // The test fixtures shrink these. They are set to MySQL's defaults again.
     let defaults =
@@ -75,7 +75,7 @@ pub(crate) fn options(scenario: &Scenario, heartbeat: bool) -> Options {
 }
 
 async fn start_servers(scenario: &Scenario, heartbeat: bool) -> anyhow::Result<Topology> {
-    let topology = Topology::start(&options(scenario, heartbeat)).await?;
+    let topology = Topology::start(&options(heartbeat)).await?;
     load::prepare(scenario.load, &topology).await?;
     Ok(topology)
 }

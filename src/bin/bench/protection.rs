@@ -20,7 +20,6 @@ use super::{
     NAME, Settings,
     failover::{self, DEADLINE},
     manager::{self, Manager},
-    scenario::KILL,
     table::{Table, Values},
 };
 
@@ -124,7 +123,7 @@ async fn rows_lost(kubernetes: &Kubernetes, manager: &Manager, number: usize) ->
 
 /// Returns the longest pause of the writers after the only replica is killed or frozen.
 async fn pause_ms(kubernetes: &Kubernetes, hangs: bool) -> anyhow::Result<f64> {
-    let mut topology = Topology::start(&Options { replicas: 1, ..failover::options(&KILL, false) }).await?;
+    let mut topology = Topology::start(&Options { replicas: 1, ..failover::options(false) }).await?;
     let name = manage(kubernetes, &topology).await?;
     let config = Config { writers: 4, read_timeout: DEADLINE, ..Config::new(topology.addresses()) };
     let writers = Writers::start(config).await?;
@@ -137,7 +136,7 @@ async fn pause_ms(kubernetes: &Kubernetes, hangs: bool) -> anyhow::Result<f64> {
 }
 
 async fn commit_rate(kubernetes: &Kubernetes, managed: bool, semi_sync_acks: Option<u32>) -> anyhow::Result<f64> {
-    let topology = Topology::start(&Options { semi_sync_acks, ..failover::options(&KILL, false) }).await?;
+    let topology = Topology::start(&Options { semi_sync_acks, ..failover::options(false) }).await?;
     let name = if managed { Some(manage(kubernetes, &topology).await?) } else { None };
     let writers = Writers::start(Config { writers: 16, rate: 0, ..Config::new(topology.addresses()) }).await?;
     failover::settle().await;

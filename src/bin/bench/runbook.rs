@@ -31,7 +31,6 @@ use super::{
     Settings,
     failover::{self, DEADLINE},
     manager,
-    scenario::KILL,
     table::{Table, Values},
 };
 
@@ -121,12 +120,8 @@ impl Case {
     async fn start(&self, platform: &Platform) -> anyhow::Result<Vec<Cluster>> {
         // More servers, or those of 8.0, would need more than two cores.
         let (options, writers, rate) = match self.clusters {
-            1 => (failover::options(&KILL, true), 8, 50),
-            _ => (
-                Options { series: Series::Mysql57, replicas: 1, more: Vec::new(), ..failover::options(&KILL, true) },
-                1,
-                2,
-            ),
+            1 => (failover::options(true), 8, 50),
+            _ => (Options { series: Series::Mysql57, replicas: 1, more: Vec::new(), ..failover::options(true) }, 1, 2),
         };
         let mut clusters = Vec::new();
         for _ in 0..self.clusters {

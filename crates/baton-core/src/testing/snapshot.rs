@@ -4,7 +4,6 @@
 //! The clock advances only through this builder, and nothing is random.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
-use crate::model::policy::ReadOnlyPrimary;
 use std::collections::BTreeMap;
 
 use crate::model::{
@@ -15,8 +14,8 @@ use crate::model::{
         SemiSyncSource, Settings,
     },
     policy::{
-        Detection, DiscoverFrom, Discovery, Failover, Mode, OldPrimary, Policy, Promotion, Reading, RelayLog, Tier,
-        Within,
+        Detection, DiscoverFrom, Discovery, Failover, Mode, OldPrimary, Policy, Promotion, ReadOnlyPrimary, Reading,
+        RelayLog, Tier, Within,
     },
     snapshot::Snapshot,
     time::Mono,

@@ -1,6 +1,5 @@
 //! Failovers of servers that run as pods. A recreated pod has a new address, and another pod may get its old one.
 
-use baton_core::model::policy::ReadOnlyPrimary;
 use std::collections::VecDeque;
 
 use baton_core::{
@@ -8,7 +7,7 @@ use baton_core::{
         Cause, FORCED, Phase,
         machine::{Effect, Event, Gate, Machine},
     },
-    model::{action::Action, id::Epoch, time::Mono},
+    model::{action::Action, id::Epoch, policy::ReadOnlyPrimary, time::Mono},
 };
 
 use super::{

@@ -2,7 +2,6 @@
 //! dead. Baton must restart them if a recovery whose record was deleted stopped them. It must leave them stopped if a
 //! user or another tool did.
 
-use baton_core::model::policy::ReadOnlyPrimary;
 use std::sync::atomic::Ordering;
 
 use baton_core::{
@@ -11,6 +10,7 @@ use baton_core::{
         action::Action,
         id::ServerAddr,
         observation::{FailureKind, Receiver},
+        policy::ReadOnlyPrimary,
     },
     testing::{
         record::recovery,

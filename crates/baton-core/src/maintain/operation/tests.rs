@@ -6,11 +6,10 @@ mod reset;
 mod unseen;
 
 use super::*;
-use crate::model::policy::ReadOnlyPrimary;
 use crate::{
     model::{
         observation::{FailureKind, Receiver, ThreadError},
-        policy::SemiSync,
+        policy::{ReadOnlyPrimary, SemiSync},
     },
     testing::{
         record::recovery,

@@ -132,24 +132,33 @@ mod tests {
     fn instances_alone_get_the_lossless_defaults() {
         assert_eq!(
             dependent(json!({ "instances": instances(3) })),
-            ["SemiSync", "Fast", "Enforce", "Automatic", "Clone"]
+            ["SemiSync", "Fast", "Enforce", "Automatic", "Clone", "Automatic"]
         );
         assert_eq!(dependent(json!({ "instances": instances(1) }))[0], "AsFound");
+        assert_eq!(dependent(json!({ "instances": instances(2) }))[0], "Auto");
     }
 
     #[test]
     fn existing_servers_keep_their_defaults_beside_instances() {
-        let released = ["AsFound", "Standard", "Report", "DetectOnly", "Never"];
+        let expected = ["Auto", "Standard", "Enforce", "AfterRestart", "Never", "Automatic"];
         let mut spec = json!({ "servers": [{ "host": "db-1" }], "credentials": { "secretName": "shop" } });
-        assert_eq!(dependent(spec.clone()), released);
+        assert_eq!(dependent(spec.clone()), expected);
         spec["instances"] = instances(3);
-        assert_eq!(dependent(spec), released);
+        assert_eq!(dependent(spec), expected);
     }
 
     #[test]
     fn explicit_values_are_kept() {
         let spec = json!({ "instances": instances(3), "detection": { "tier": "Standard" },
             "durability": { "mode": "AsFound" }, "failover": { "oldPrimary": "Fence" } });
-        assert_eq!(dependent(spec), ["AsFound", "Standard", "Enforce", "Automatic", "Never"]);
+        assert_eq!(dependent(spec), ["AsFound", "Standard", "Enforce", "Automatic", "Never", "Automatic"]);
+    }
+
+    #[test]
+    fn detect_only_turns_every_unasked_change_off() {
+        let spec = json!({ "servers": [{ "host": "db-1" }], "failover": { "mode": "DetectOnly" } });
+        let mode = serde_json::from_value::<MysqlClusterSpec>(spec.clone()).unwrap().durability_mode();
+        assert_eq!(mode, DurabilityMode::AsFound);
+        assert_eq!(dependent(spec)[2..], ["Report", "DetectOnly", "Never", "DetectOnly"]);
     }
 }

@@ -1,7 +1,6 @@
 //! Tests of the engine's rules for instances: housekeeping, the first semi-sync membership, making the primary
 //! writable, repairs and read routing.
 
-use crate::model::policy::ReadOnlyPrimary;
 use std::collections::BTreeSet;
 
 use super::*;
@@ -19,7 +18,7 @@ use crate::{
     model::{
         gtid::GtidSet,
         observation::{FailureKind, ThreadError},
-        policy::{InstanceRole, SemiSync, ServerFacts},
+        policy::{InstanceRole, ReadOnlyPrimary, SemiSync, ServerFacts},
         topology::Topology,
         version::Version,
     },
