@@ -169,6 +169,8 @@ async fn unlisted(name: String, maintenance: bool) -> anyhow::Result<Report> {
 async fn administrator(name: String) -> anyhow::Result<Report> {
     let mut bed = Testbed::new(&name, Setup { series: Series::MariaDb1011, ..Setup::untouched() }).await?;
     bed.sql(0, &["GRANT ALL ON *.* TO 'app'@'%'"]).await?;
+    // Baton reads the accounts every three seconds.
+    sleep(2 * STUCK).await;
     bed.mark_fault("switchover");
     bed.switch_over("drill", 2).await?;
     let status = bed.switchover_finished("drill").await?;

@@ -58,7 +58,7 @@ pub enum At {
 }
 
 /// All effects, under the names that they pass to [`passing`](../../src/controllers/cluster/failpoint.rs).
-pub const EFFECTS: [(&str, At); 63] = [
+pub const EFFECTS: [(&str, At); 67] = [
     ("Begin", At::In(Situation::Dead)),
     ("TakeOver", At::In(Situation::TakeOver)),
     ("Refuse", At::Never("rejects a user's request before any action has started")),
@@ -100,6 +100,10 @@ pub const EFFECTS: [(&str, At); 63] = [
     ("LosslessSemiSync", At::In(Situation::Kept)),
     ("Acknowledge", At::In(Situation::Rejoin)),
     ("LoadSemiSync", At::NotAsked),
+    ("LowerSemiSync", At::NotAsked),
+    ("RestoreSemiSync", At::NotAsked),
+    ("DisconnectReplica", At::NotAsked),
+    ("PersistReadOnly", At::NotAsked),
     ("EmptyCommit", At::NotAsked),
     ("AllowConnections", At::Never("no later step depends on whether it ran")),
     ("SemiSyncReplica", At::NotAsked),

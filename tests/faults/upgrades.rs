@@ -6,7 +6,7 @@ use super::{
     defaults::withheld,
     invariants::Report,
     scenario::{Scenario, scenario},
-    testbed::{Setup, Testbed},
+    testbed::{Setup, TIMEOUT, Testbed},
 };
 
 pub fn scenarios() -> Vec<Scenario> {
@@ -31,9 +31,9 @@ async fn upgrade(name: String, setup: Setup) -> anyhow::Result<Report> {
     for pod in &bed.pods {
         pod.upgrade()?;
     }
-    let protected_ms = bed.durable("True").await?;
+    let is_protected = async |bed: &Testbed| Ok(bed.status().await?["semiSync"]["auto"]["protected"] == true);
+    let protected_ms = bed.until("the primary to be protected", TIMEOUT, is_protected).await?;
     bed.ready().await?;
-    ensure!(bed.status().await?["effective"]["durabilityMode"] == "Auto", "the stored default is still in effect");
     let pause_ms = bed.writers.as_ref().and_then(|writers| writers.history().longest_pause_ms(since_us));
     bed.isolate_with_clients().await?;
     let note = format!("protected after {protected_ms} ms; writes paused for {:.0} ms", pause_ms.unwrap_or_default());

@@ -60,7 +60,14 @@ fn accepted(object: &Object, value: Value) {
         Object::Secret(_) => {}
         Object::Cluster(whole) => {
             assert_eq!(crate::schema::broken(&value, None), Vec::<String>::new(), "{value:#}");
-            let read: MysqlCluster = serde_json::from_value(value).unwrap();
+            let (mut read, spec) = (serde_json::from_value::<MysqlCluster>(value.clone()).unwrap(), &value["spec"]);
+            // These two are left out so that they follow `failover.mode`.
+            if spec["detection"]["replicationSettings"].is_null() {
+                read.spec.detection.replication_settings = whole.spec.detection.replication_settings;
+            }
+            if spec["failover"]["readOnlyPrimary"].is_null() {
+                read.spec.failover.read_only_primary = whole.spec.failover.read_only_primary;
+            }
             assert_eq!(read.spec, whole.spec, "omitted fields must equal their defaults");
         }
         Object::Fleet(whole) => {

@@ -16,8 +16,8 @@ pub struct Checkup {
     pub lacks: Vec<&'static str>,
     /// The variables among `super_read_only` and `skip_replica_start` that will be off after the next restart.
     pub open_at_start: Vec<&'static str>,
-    /// Whether the server is not known to restart read-only, and loads persisted variables.
-    pub may_persist_read_only: bool,
+    /// Whether the server is not known to restart read-only, and loads persisted variables. `None` before the first check.
+    pub may_persist_read_only: Option<bool>,
     /// Whether a statement failed within the last four minutes because a disk or a table was full.
     pub full: bool,
 }
@@ -30,7 +30,7 @@ pub struct Checkup {
 pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, SessionError> {
     let held = privileges::held(session, budget_ms).await?;
     let lacks = privileges::missing(session.version, &held);
-    let unknown = Checkup { lacks: lacks.clone(), ..Checkup::default() };
+    let unknown = Checkup { may_persist_read_only: Some(false), lacks: lacks.clone(), ..Checkup::default() };
     if !(session.performance_schema && session.version.has_variables_info()) {
         return Ok(unknown);
     }
@@ -46,7 +46,9 @@ pub async fn make(session: &mut Session, budget_ms: u64) -> Result<Checkup, Sess
     Ok(Checkup {
         lacks,
         open_at_start: ["super_read_only", "skip_replica_start"].into_iter().filter(off).collect(),
-        may_persist_read_only: row.flag(&["persists"]) == Some(true) && row.flag(&["super_read_only"]) != Some(true),
+        may_persist_read_only: Some(
+            row.flag(&["persists"]) == Some(true) && row.flag(&["super_read_only"]) != Some(true),
+        ),
         full: row.flag(&["full"]).unwrap_or(false),
     })
 }

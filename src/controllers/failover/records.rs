@@ -265,8 +265,13 @@ impl Records {
             if !change(&cluster, &mut status)? {
                 return Ok(());
             }
+            let semi_sync = status.semi_sync.clone();
             cluster.status = Some(status);
             match replace(&self.clusters, &cluster, self.budget, what).await {
+                Ok(stored) if stored.status.as_ref().is_some_and(|stored| stored.semi_sync != semi_sync) => {
+                    let cause = "the API server dropped fields of status.semiSync; upgrade Baton's CRDs";
+                    return Err(JournalError::Unavailable(cause.to_owned()));
+                }
                 Ok(_) => return Ok(()),
                 Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
                 // The write may have taken effect despite the error, so read the status again.

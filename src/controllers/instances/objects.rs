@@ -144,13 +144,16 @@ mod tests {
     use serde_json::json;
 
     use super::{super::spec::tests::cluster, *};
-    use crate::v1alpha1::mysql_cluster::instances::status::InstanceStatus;
+    use crate::v1alpha1::mysql_cluster::{DurabilityMode, instances::status::InstanceStatus};
 
     #[test]
     fn no_eviction_is_allowed_if_commits_need_every_instance_and_baton_can_replace_one() {
         let available = |count: u32, sees_nodes: bool| {
-            min_available(&Cluster { sees_nodes, ..cluster(&json!({ "count": count })) })
+            let mut cluster = Cluster { sees_nodes, ..cluster(&json!({ "count": count })) };
+            cluster.object.spec.durability.mode = DurabilityMode::SemiSync;
+            min_available(&cluster)
         };
+        assert_eq!(min_available(&Cluster { sees_nodes: true, ..cluster(&json!({ "count": 2 })) }), 1, "with Auto");
         assert_eq!([available(3, true), available(2, true), available(2, false)], [2, 2, 1]);
     }
 

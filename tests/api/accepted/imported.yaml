@@ -15,7 +15,6 @@ spec:
     blockPeriod: 30m
     intermediate: Automatic
     mode: DetectOnly
-    readOnlyPrimary: DetectOnly
     stalledPrimary: DetectOnly
   hooks:
   - events:
@@ -52,6 +51,7 @@ spec:
       - /scripts/may-fail-over "${ORC_FAILURE_CLUSTER_ALIAS}"
       image: registry.example/scripts:1
     name: pre-failover-1
+    prestart: true
   - events:
     - PostPrimaryFailover
     job:
@@ -124,7 +124,6 @@ spec:
     blockPeriod: 30m
     intermediate: Automatic
     mode: DetectOnly
-    readOnlyPrimary: DetectOnly
     stalledPrimary: DetectOnly
   hooks:
   - events:
@@ -161,6 +160,7 @@ spec:
       - /scripts/may-fail-over "${ORC_FAILURE_CLUSTER_ALIAS}"
       image: registry.example/scripts:1
     name: pre-failover-1
+    prestart: true
   - events:
     - PostPrimaryFailover
     job:
@@ -266,6 +266,7 @@ spec:
       - /scripts/may-fail-over "${ORC_FAILURE_CLUSTER_ALIAS}"
       image: registry.example/scripts:1
     name: pre-failover-1
+    prestart: true
   - events:
     - PostPrimaryFailover
     job:
@@ -337,7 +338,6 @@ spec:
     failover:
       intermediate: DetectOnly
       mode: Automatic
-      readOnlyPrimary: DetectOnly
       stalledPrimary: DetectOnly
     hooks:
     - events:
@@ -370,7 +370,6 @@ spec:
   failover:
     intermediate: DetectOnly
     mode: Automatic
-    readOnlyPrimary: DetectOnly
     stalledPrimary: DetectOnly
   hooks:
   - events:
@@ -391,6 +390,7 @@ spec:
         code=$?; [ $code = 10 ] || exit $code
       image: registry.example/scripts:1
     name: shutdown
+    prestart: true
   - events:
     - PostPrimaryFailover
     job:

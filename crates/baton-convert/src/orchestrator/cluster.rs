@@ -2,7 +2,7 @@
 
 use baton_api::v1alpha1::{
     MysqlClusterSpec,
-    mysql_cluster::{Mode, Server},
+    mysql_cluster::{Mode, ReadOnlyPrimary, Server},
 };
 use baton_core::fleet::{Listed, Seed};
 use regex::bytes::{Regex, RegexSet};
@@ -97,7 +97,7 @@ impl<'a> Specs<'a> {
             spec.failover.mode = self.mode(PRIMARY, &self.primary, cluster, report);
             spec.failover.intermediate = self.mode(INTERMEDIATE, &self.intermediate, cluster, report);
             if self.file.flag("RecoverNonWriteableMaster") && spec.failover.mode == Mode::Automatic {
-                spec.failover.read_only_primary = baton_api::v1alpha1::mysql_cluster::ReadOnlyPrimary::Automatic;
+                spec.failover.read_only_primary = ReadOnlyPrimary::Automatic;
             }
         }
         spec

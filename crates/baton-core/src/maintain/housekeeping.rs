@@ -83,11 +83,14 @@ pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec
     let mut moves = workload::due(snapshot, policy, promoted, (primary_addr, primary));
     let fences = |other: &&PlannedAction| matches!(other.action, Action::Fence | Action::GoOffline);
     moves.retain(|planned| !due.iter().filter(fences).any(|other| other.server == planned.server));
+    // So does persisting `super_read_only`, unless the server needs something urgently.
+    let is_urgent = |other: &PlannedAction| fences(&other) || other.action == Action::LowerSemiSync;
+    let is_free = |planned: &PlannedAction| !due.iter().any(|other| other.server == planned.server && is_urgent(other));
+    moves.extend(semi_sync::restart::due(snapshot, policy).into_iter().filter(is_free));
     moves.extend(due);
     // These come last and are not limited to one per server, because the engine drops those that have already run.
     moves.extend(adoptions(snapshot, policy, last));
     moves.extend(semi_sync::disconnections(snapshot, policy));
-    moves.extend(semi_sync::restart::due(snapshot, policy));
     moves.extend(own_transactions::skips(snapshot, policy, last));
     moves
 }

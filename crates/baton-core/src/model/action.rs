@@ -299,7 +299,8 @@ impl Action {
             Self::LowerSemiSync => "LowerSemiSync",
             Self::RestoreSemiSync { .. } => "RestoreSemiSync",
             Self::DisconnectReplica { .. } => "DisconnectReplica",
-            Self::PersistReadOnly { .. } => "PersistReadOnly",
+            Self::PersistReadOnly { on: true } => "PersistReadOnly",
+            Self::PersistReadOnly { on: false } => "ResetPersistedReadOnly",
         }
     }
 }

@@ -216,14 +216,15 @@ fn unsynced_replica_may_lose_writes_with_its_host() -> bool {
 }
 
 fn old_transactions_are_not_lost() -> bool {
-    let is_ready_after = |ms| {
+    let begins_after = |ms| {
         let mut cluster = Cluster::primary_and_replicas(1);
+        cluster.lose_source("r1");
         cluster.look();
         cluster.server("p").observation.executed = transactions(1, 110);
         cluster.advance(2000);
         cluster.look();
         cluster.advance(ms);
-        assess(&cluster.look(), Some(&addr("p")), &policy(), None).ready
+        assess(&cluster.look(), Some(&addr("p")), &policy(), None).begins()
     };
-    is_ready_after(5000) && !is_ready_after(11_000)
+    begins_after(5000) && !begins_after(11_000)
 }

@@ -109,7 +109,7 @@ impl Backoff {
         let repeat_ms = match action {
             Action::RestartReceiver => (RESTART_MS, 0),
             // The new settings appear only in the next probe that reads the full state.
-            Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, SETTINGS_MS),
+            Action::EnforceReplicationSettings { .. } => (SETTINGS_MS, ACTION_RETRY_MS),
             Action::LoadSemiSync => (0, SLOW_REPEAT_MS),
             Action::PersistReadOnly { on: true } => (SLOW_REPEAT_MS, SLOW_REPEAT_MS),
             Action::DisconnectReplica { .. } => (SETTINGS_MS, SLOW_REPEAT_MS),

@@ -130,7 +130,7 @@ impl Journal for World {
         if !self.keeps.load(Ordering::Relaxed) {
             return Err(JournalError::Unavailable("not here".to_owned()));
         }
-        *self.members.lock().unwrap() = Some(to.unwrap().clone());
+        *self.members.lock().unwrap() = to.cloned();
         Ok(())
     }
     async fn route(&self, _: Option<&ServerAddr>) -> Result<(), JournalError> {

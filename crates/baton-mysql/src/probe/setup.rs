@@ -40,7 +40,8 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
     let is_zero = |name: &str| cache.status.iter().any(|(found, value)| found == name && value == "0");
     let probed = Setup {
         is_unwritten: is_zero("binlog_cache_use") && is_zero("binlog_stmt_cache_use"),
-        may_persist_read_only: checks.checkup.may_persist_read_only,
+        may_persist_read_only: checks.checkup.may_persist_read_only == Some(true),
+        awaits_checkup: checks.checkup.may_persist_read_only.is_none(),
         lock: cache.lock,
         binlog_readers: cache.binlog_readers.clone(),
         registered: cache.registered.clone(),

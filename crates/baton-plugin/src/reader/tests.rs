@@ -74,6 +74,7 @@ fn api_server() -> ApiServer {
     let mut prognosis =
         json!(OperatorResponse { operator: "baton-a".to_owned(), version: String::new(), leads: true, what });
     [&mut cluster, &mut record, &mut prognosis].into_iter().for_each(inject);
+    cluster["spec"]["discovery"]["networks"] = json!(["0.0.0.0/0"]);
     server.put("mysqlclusters", &cluster);
     server.put("mysqlfailovers", &record);
     server.set_proxied(move |_, path| match path.contains("/kill/") {

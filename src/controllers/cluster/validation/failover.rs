@@ -70,7 +70,8 @@ pub(super) fn semi_sync(spec: &MysqlClusterSpec) -> Option<SemiSync> {
 
 /// Makes the engine undo its changes to the servers of a cluster that is being deleted.
 pub(super) fn release_if_deleted(policy: &mut Policy, cluster: &wire::MysqlCluster) {
-    if cluster.metadata.deletion_timestamp.is_some() && cluster.has_changed_servers() {
+    let may_have_changed = cluster.has_changed_servers() || policy.auto && !cluster.spec.has_only_instances();
+    if cluster.metadata.deletion_timestamp.is_some() && may_have_changed {
         (policy.semi_sync, policy.auto, policy.failover.mode) = (None, false, Mode::DetectOnly);
     }
 }

@@ -70,7 +70,8 @@ async fn defaults_are_filled_in() {
     assert_eq!(policy.servers.keys().collect::<Vec<_>>(), [&addr("db-1:3306")]);
     assert_eq!((policy.failover.block_ms, policy.failover.keep_records), (3_600_000, 20));
     assert_eq!(policy.failover.data_loss, None);
-    assert_eq!(policy.detection, Detection::of(Tier::Standard, None, false));
+    assert_eq!(policy.detection, Detection::of(Tier::Standard, None, true));
+    assert!(policy.auto && policy.may_run_alone());
     assert!(policy.discovery.follow && !policy.paused);
     assert_eq!((desired.epoch, desired.primary), (Epoch(6), Some(addr("db-1:3306"))));
     assert_eq!(desired.connect.account.user, "baton");

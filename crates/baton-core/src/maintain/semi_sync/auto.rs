@@ -27,6 +27,8 @@ const DISCONNECT_MS: u64 = 1000;
 const HURRY_MS: (u64, u64) = (20, 100);
 /// Time after a change of semi-sync for which the probes stay fast, in milliseconds.
 const RAISING_MS: u64 = 2000;
+/// Longest wait for the first check of the primary's startup settings, in milliseconds.
+const CHECKUP_MS: u64 = 5000;
 
 /// Returns the protection to persist with the members `ackers`, or `None` if the mode is not `Auto`.
 pub(super) fn protection(cx: &Context<'_>, ackers: &BTreeSet<ServerAddr>) -> Option<Protection> {
@@ -58,7 +60,10 @@ pub(super) fn can_raise(cx: &Context<'_>, wanted: &BTreeSet<ServerAddr>) -> bool
         wanted.contains(addr) && cx.attached([addr]) == 1 && seen.total().contains(&cx.seen.executed)
     };
     let is_known = |addr: &ServerAddr| cx.is_direct(addr);
-    cx.snapshot.ledger.progress.may_raise(cx.snapshot.at)
+    // The primary must first be made to restart read-only, if it can be.
+    let is_checked = !cx.seen.setup.awaits_checkup || cx.snapshot.at.since_ms(cx.snapshot.watching_since) >= CHECKUP_MS;
+    is_checked
+        && cx.snapshot.ledger.progress.may_raise(cx.snapshot.at)
         && cx.answering().any(is_ready)
         && cx.snapshot.lists_only(cx.seen.semi_sync.source.as_ref(), is_known)
 }

@@ -110,6 +110,9 @@ pub struct Setup {
     /// Whether the server is not known to restart read-only, and would if `super_read_only` were persisted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_persist_read_only: bool,
+    /// Whether that is still unknown.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_checkup: bool,
     /// The accounts that can write in spite of `read_only`, on a server without `super_read_only`.
     #[serde(skip_serializing_if = "Administrators::is_empty")]
     pub administrators: Administrators,

@@ -78,6 +78,7 @@ fn only_candidate_that_has_stopped_receiving_is_reported_as_stale() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("r2").observation.settings.log_bin = false;
     cluster.server("r1").observation.channels[0].receiver = Receiver::Stopped;
+    cluster.look();
     cluster.server("p").observation.executed = transactions(1, 105);
     let found = assess_now(&mut cluster, &policy());
     assert_eq!((found.ready, found.begins(), found.reason), (false, true, "CandidateStale"), "{found:?}");
@@ -90,6 +91,7 @@ fn only_candidate_that_cannot_reconnect_to_a_live_primary_is_not_ready() {
     let mut cluster = Cluster::primary_and_replicas(2);
     cluster.server("r2").observation.settings.log_bin = false;
     cluster.lose_source("r1");
+    cluster.look();
     cluster.server("p").observation.executed = transactions(1, 105);
     let found = assess_now(&mut cluster, &policy());
     assert_eq!((found.ready, found.begins(), found.reason), (false, true, "CandidateStale"), "{found:?}");

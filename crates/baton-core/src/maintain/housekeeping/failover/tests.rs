@@ -81,7 +81,7 @@ fn old_primary_is_fenced_even_if_the_new_one_is_down_or_read_only() {
     assert_eq!(fenced(&mut cluster, &policy()), ["Fence p"], "the new primary is unreachable");
     let mut excluding = policy();
     excluding.maintenance.insert(addr("p"));
-    assert_eq!(fenced(&mut cluster, &excluding), [""; 0]);
+    assert_eq!(fenced(&mut cluster, &excluding), ["Fence p"], "maintenance does not stop the fence");
     let p = &mut cluster.server("p").observation;
     let before = p.executed.clone();
     p.executed = before.union(&transactions(9, 1));

@@ -96,11 +96,10 @@ fn one_spare_replica_is_selected_and_current_ones_are_kept() {
 
 #[test]
 fn replica_that_cannot_be_promoted_or_may_lose_data_is_excluded() {
-    let changes: [fn(&mut Observation); 7] = [
+    let changes: [fn(&mut Observation); 6] = [
         |seen| seen.facts.promotion_rule = Some("must_not".to_owned()),
         |seen| seen.facts.semi_sync_priority = Some(0),
         |seen| seen.settings.log_replica_updates = false,
-        |seen| seen.settings.relay_log_recovery = true,
         |seen| seen.channels[0].filtered = true,
         |seen| seen.channels[0].delay_s = 3600,
         |seen| seen.channels[0].auto_position = false,
