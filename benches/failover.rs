@@ -291,7 +291,7 @@ async fn begin(cli: &Cli, kubernetes: &Kubernetes, name: &str, topology: Topolog
     let hooks = if cli.hooks { HookJobs::hooks() } else { json!([]) };
     let detection = json!({"tier": format!("{:?}", cli.tier), "replicationSettings": enforce});
     let routing = if cli.service { json!({"primaryService": name}) } else { json!({}) };
-    let spec = json!({"detection": detection, "hooks": hooks, "routing": routing});
+    let spec = json!({"durability": {"mode": "AsFound"}, "detection": detection, "hooks": hooks, "routing": routing});
     kubernetes.apply_cluster(name, &topology.addresses(), "bench", &spec).await?;
     let ready = |object: &_| condition(object, "FailoverReady");
     kubernetes.wait("MysqlCluster", name, "FailoverReady", READY_DEADLINE, ready).await?;

@@ -138,7 +138,7 @@ async fn measure(cli: &Cli, topologies: &[Topology]) -> anyhow::Result<()> {
             let servers = topology.addresses().into_iter().map(at).collect::<Result<Vec<_>, _>>()?;
             // Disable discovery for copies. Replicas connect from an address that a copy does not list, so discovery
             // would add a server that does not exist.
-            let spec = json!({"detection": {"tier": cli.tier}, "discovery": {"follow": cli.copies == 1}});
+            let spec = json!({"durability": {"mode": "AsFound"}, "detection": {"tier": cli.tier}, "discovery": {"follow": cli.copies == 1}});
             kubernetes.apply_cluster(&name, &servers, "watch", &spec).await?;
             names.push(name);
         }
@@ -154,7 +154,7 @@ async fn measure(cli: &Cli, topologies: &[Topology]) -> anyhow::Result<()> {
         ask(cli.times, name, topology).await?;
     }
     for name in &names {
-        kubernetes.delete("MysqlCluster", name).await?;
+        kubernetes.remove_cluster(name).await?;
     }
     result
 }

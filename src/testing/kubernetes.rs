@@ -294,6 +294,17 @@ impl Kubernetes {
         Ok(())
     }
 
+    /// Deletes a `MysqlCluster`, and waits until the operator has restored its servers' settings.
+    ///
+    /// # Errors
+    /// Fails if an API request fails, or if the object stays.
+    pub async fn remove_cluster(&self, name: &str) -> Result<(), KubernetesError> {
+        self.delete("MysqlCluster", name).await?;
+        let is_gone = async || self.get("MysqlCluster", name).await.is_ok_and(|found| found.is_none());
+        let gone = Wait::new(&format!("{name} to be deleted"), SERVED_DEADLINE).until(is_gone).await;
+        gone.map_err(|late| KubernetesError::Object(late.to_string()))
+    }
+
     /// Deletes an object if it exists.
     ///
     /// # Errors

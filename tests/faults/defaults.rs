@@ -282,9 +282,7 @@ async fn released(name: String) -> anyhow::Result<Report> {
     bed.until("the record to be erased", TIMEOUT, async |bed| Ok(bed.status().await?["semiSync"].is_null())).await?;
     bed.change(&json!({})).await?;
     bed.durable("True").await?;
-    bed.kubernetes.delete("MysqlCluster", SHOP).await?;
-    let is_gone = async |bed: &Testbed| Ok(bed.kubernetes.get("MysqlCluster", SHOP).await?.is_none());
-    bed.until("the MysqlCluster to be gone", TIMEOUT, is_gone).await?;
+    bed.kubernetes.remove_cluster(SHOP).await?;
     ensure!(is_restored(&bed).await?, "the deletion has left settings behind; {}", bed.logs());
     bed.change(&json!({})).await?;
     bed.verify(Expect { failovers: NONE, ..Expect::default() }).await

@@ -39,7 +39,7 @@ pub struct Setup {
     pub replicas: u32,
     /// Number of required ACKs for lossless semi-sync, or `None` for asynchronous replication.
     pub acks: Option<u32>,
-    /// Whether detection is fast, and asynchronous replication stays so. Otherwise MySQL and Baton have their defaults.
+    /// Whether detection is fast, and Baton uses semi-sync as it finds it. Otherwise MySQL and Baton have their defaults.
     pub tuned: bool,
     /// Whether the operators begin as the last release.
     pub released: bool,
@@ -192,8 +192,6 @@ impl Testbed {
         let mut spec = json!({ "routing": { "primaryService": SERVICE } });
         if self.setup.tuned {
             spec["detection"] = json!({ "tier": "Fast", "replicationSettings": "Enforce" });
-        }
-        if self.setup.tuned && self.setup.acks.is_none() {
             spec["durability"] = json!({ "mode": "AsFound" });
         }
         if self.has_proxy() {

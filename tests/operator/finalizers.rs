@@ -5,19 +5,21 @@ use baton::testing::{
     series::Series,
     topology::{Topology, eventually},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::fixture::{API_SERVER, Fixture, TIMEOUT, servers_of};
+use super::fixture::{API_SERVER, Fixture, TIMEOUT, as_found, servers_of};
 
 const CLUSTER: (&str, &str) = ("MysqlCluster", "shop");
 const RECORD: (&str, &str) = ("MysqlFailover", "shop-epoch-1");
 
 /// Kills the primary, and deletes `objects` while the operator is frozen with a receiver stopped.
-async fn delete_during_failover(name: &str, objects: &[(&str, &str)]) -> (Fixture, Topology) {
+async fn delete_during_failover(name: &str, spec: &Value, objects: &[(&str, &str)]) -> (Fixture, Topology) {
     let mut topology = servers_of(Series::Mysql57, 2, &[]).await;
     let mut fixture = Fixture::new(name).await;
-    fixture.healthy("shop", &topology, &json!({})).await;
-    assert_eq!(fixture.cluster("shop").await.metadata.finalizers, None, "an idle cluster has no finalizer");
+    fixture.healthy("shop", &topology, spec).await;
+    let has_finalizer = async || fixture.cluster("shop").await.metadata.finalizers.is_some();
+    let has_changes = !fixture.cluster("shop").await.data["status"]["semiSync"].is_null();
+    fixture.until("a finalizer only for changed servers", async || has_finalizer().await == has_changes).await;
     fixture.arm_failpoint("STOP after:StopReceiver");
     topology.servers[0].crash().unwrap();
     fixture.until("frozen", async || fixture.frozen_at_failpoint()).await;
@@ -47,14 +49,14 @@ async fn assert_recovered(topology: &Topology) {
 #[tokio::test]
 async fn failover_finishes_before_its_cluster_and_record_are_deleted() {
     let _shared = API_SERVER.read().await;
-    let (_fixture, topology) = delete_during_failover("prune-cluster", &[CLUSTER, RECORD]).await;
+    let (_fixture, topology) = delete_during_failover("prune-cluster", &json!({}), &[CLUSTER, RECORD]).await;
     assert_recovered(&topology).await;
 }
 
 #[tokio::test]
 async fn failover_finishes_before_its_record_is_deleted_and_leaves_no_finalizer() {
     let _shared = API_SERVER.read().await;
-    let (fixture, topology) = delete_during_failover("prune-record", &[RECORD]).await;
+    let (fixture, topology) = delete_during_failover("prune-record", &as_found(json!({})), &[RECORD]).await;
     assert_recovered(&topology).await;
     fixture.until("released", async || fixture.cluster("shop").await.metadata.finalizers.is_none()).await;
     assert_eq!(fixture.cluster("shop").await.data["status"]["epoch"], 1, "there is no second failover");

@@ -239,6 +239,15 @@ impl Fixture {
         }
     }
 
+    /// Waits until `primary` is protected, as it is soon after a promotion.
+    pub async fn protected(&self, name: &str, primary: &str) {
+        let is_protected = async || {
+            let members = &self.cluster(name).await.data["status"]["semiSync"];
+            members["source"] == primary && members["auto"]["protected"] == true
+        };
+        self.until(&format!("{primary} to be protected"), is_protected).await;
+    }
+
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.operator.log()).unwrap_or_default()
     }
@@ -341,6 +350,12 @@ pub async fn servers_apart() -> Topology {
         ..Options::new(Series::Mysql97, 2)
     };
     Topology::start(&options).await.unwrap()
+}
+
+/// Returns `spec` for a cluster whose replication stays as the test sets it up.
+pub fn as_found(mut spec: Value) -> Value {
+    spec["durability"] = json!({ "mode": "AsFound" });
+    spec
 }
 
 /// Returns a MysqlFailover that requests a forced failover.

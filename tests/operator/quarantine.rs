@@ -15,7 +15,7 @@ use baton::{
 };
 use serde_json::{Value, json};
 
-use super::fixture::{API_SERVER, Fixture, servers};
+use super::fixture::{API_SERVER, Fixture, as_found, servers};
 
 pub fn quarantined(cluster: &kube::core::DynamicObject, server: &str) -> Option<Value> {
     let all = cluster.data.pointer("/status/quarantined")?.as_array()?;
@@ -91,7 +91,7 @@ async fn saved(series: Series, name: &str) {
     let program = Path::new(env!("CARGO_BIN_EXE_baton"));
     let cluster_spec =
         json!({ "discovery": { "follow": false }, "failover": { "export": { "volumeClaimName": "saved" } } });
-    fixture.healthy("shop", &topology, &cluster_spec).await;
+    fixture.healthy("shop", &topology, &as_found(cluster_spec)).await;
     let old = left_behind(&fixture, &mut topology, 7).await;
 
     // Nothing runs Jobs yet. The server must still be fenced and evaluated, and exactly one export Job must be created.
@@ -174,7 +174,7 @@ async fn status_gives_manual_export_instructions_without_a_volume() {
     let _shared = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
     let fixture = Fixture::new("no-export").await;
-    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    fixture.healthy("shop", &topology, &as_found(json!({ "discovery": { "follow": false } }))).await;
     let old = left_behind(&fixture, &mut topology, 3).await;
     let found = entry(&fixture, &old, "the status shows the quarantine", |found| found["extra"]["count"] == 3).await;
     assert_eq!(found["export"], Value::Null);

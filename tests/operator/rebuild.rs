@@ -17,7 +17,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
 
 use super::{
-    fixture::{API_SERVER, Fixture},
+    fixture::{API_SERVER, Fixture, as_found},
     quarantine::{claim, entry, quarantined, replaced_and_back, restart_operator},
 };
 
@@ -306,7 +306,7 @@ async fn server_with_possibly_confirmed_writes_is_not_rebuilt() {
     let mut topology = servers(None, &[]).await;
     let fixture = Fixture::with("rebuild-possible", &["--job-image", "localhost/baton:test"]).await;
     claim(&fixture, "saved").await;
-    fixture.healthy("shop", &topology, &spec(&volume())).await;
+    fixture.healthy("shop", &topology, &as_found(spec(&volume()))).await;
     let old = super::quarantine::left_behind(&fixture, &mut topology, 3).await;
     let found = entry(&fixture, &old, "the status shows why the rebuild waits", |found| {
         found["rebuild"]["message"] != Value::Null

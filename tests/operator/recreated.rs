@@ -11,7 +11,7 @@ async fn recreated_cluster_continues_from_the_epoch_stored_on_servers() {
     let mut topology = servers(2, &[]).await;
     let fixture = Fixture::new("recreated").await;
     fixture.healthy("shop", &topology, &json!({})).await;
-    fixture.kubernetes.delete("MysqlCluster", "shop").await.unwrap();
+    fixture.kubernetes.remove_cluster("shop").await.unwrap();
     let insert_epoch =
         "INSERT INTO baton.epoch (epoch, server_uuid, old_primary, written_at) VALUES (20, @@server_uuid, '', NOW())";
     topology.servers[0].query(insert_epoch).await.unwrap();

@@ -7,7 +7,7 @@ use baton::{
 use serde_json::{Value, json};
 
 use super::{
-    fixture::{API_SERVER, Fixture, servers, servers_of},
+    fixture::{API_SERVER, Fixture, as_found, servers, servers_of},
     quarantine::restart_operator,
 };
 
@@ -69,7 +69,7 @@ async fn mysql_operations_change_replication_as_requested() {
     let _shared = API_SERVER.read().await;
     let topology = servers(3, &[]).await;
     let fixture = Fixture::new("replication").await;
-    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    fixture.healthy("shop", &topology, &as_found(json!({ "discovery": { "follow": false } }))).await;
     let shop = Shop { fixture, topology };
     shop.server(0).query("CREATE TABLE app.seen (id INT AUTO_INCREMENT PRIMARY KEY)").await.unwrap();
 

@@ -32,14 +32,16 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     let mut topology = servers(2, &["--skip-replica-start=ON"]).await;
     let fixture = Fixture::new("restarted").await;
     let kept = json!({ "mode": "SemiSync", "acks": 1 });
-    let spec = json!({ "discovery": { "follow": false }, "durability": kept });
+    let spec = json!({
+        "discovery": { "follow": false }, "durability": kept, "failover": { "readOnlyPrimary": "DetectOnly" },
+    });
     fixture.healthy("shop", &topology, &spec).await;
     fixture.condition("shop", "Durable", "True", "SemiSync").await;
     let config = Config { writers: 4, rate: 25, ..Config::new(topology.addresses()) };
     let writers = Writers::start(config.clone()).await.unwrap();
     assert!(writers.acknowledged(100, Duration::from_secs(120)).await);
 
-    // With the default `readOnlyPrimary: DetectOnly`, the operator only reports the read-only primary.
+    // With `readOnlyPrimary: DetectOnly`, the operator only reports the read-only primary.
     all_restart(&mut topology).await;
     let primary = topology.servers[0].addr().to_string();
     fixture.condition("shop", "Writable", "False", "ReadOnly").await;
@@ -50,9 +52,7 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     fixture.until("the status shows the reason", reported).await;
     assert!(fixture.kubernetes.list("MysqlFailover").await.unwrap().is_empty());
 
-    let spec = json!({
-        "discovery": { "follow": false }, "durability": kept, "failover": { "readOnlyPrimary": "Automatic" },
-    });
+    let spec = json!({ "discovery": { "follow": false }, "durability": kept });
     fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &spec).await.unwrap();
     let (asked, at_us) = (Instant::now(), writers.mark("asked"));
     let record = fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;

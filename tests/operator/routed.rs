@@ -78,6 +78,7 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
 
     // Kill the primary while the proxy is down. The operator must update the proxy when it is back.
     let index = topology.servers.iter().position(|server| server.addr().to_string() == new).unwrap();
+    fixture.protected("shop", &new).await;
     proxy.stop();
     let since = Instant::now();
     topology.servers[index].crash().unwrap();
@@ -94,8 +95,8 @@ async fn clients_follow_the_primary_by_name_and_through_a_proxy() {
     for (writers, config) in [(first, told), (second, asks)] {
         assert!(writers.acknowledged(50, TIMEOUT).await);
         let history = writers.stop().await;
-        let lost = check(&config, &at, &history).await.unwrap().lost.len();
-        println!("confirmed {}, lost {lost} with asynchronous replication", history.counts().0);
+        let verdict = check(&config, &at, &history).await.unwrap();
+        assert!(verdict.lost.is_empty(), "{verdict:?}");
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{
-    fixture::{API_SERVER, Fixture, servers},
+    fixture::{API_SERVER, Fixture, as_found, servers},
     quarantine::entry,
 };
 
@@ -83,7 +83,7 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     let _shared = API_SERVER.read().await;
     let mut topology = servers(2, &[]).await;
     let fixture = Fixture::new("durable").await;
-    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    fixture.healthy("shop", &topology, &as_found(json!({ "discovery": { "follow": false } }))).await;
     fixture.condition("shop", "Durable", "False", "Asynchronous").await;
     let read_timeout = Duration::from_secs(3);
     let config = Config { writers: 4, rate: 25, read_timeout, ..Config::new(topology.addresses()) };

@@ -163,6 +163,6 @@ async fn remove(kubernetes: &Kubernetes, name: &str) -> anyhow::Result<()> {
     let done = |record: &kube::core::DynamicObject| record.data["status"]["phase"] == "Succeeded";
     let record = kubernetes.wait("MysqlFailover", &record, "Succeeded", DEADLINE, done).await?;
     std::fs::write(format!("target/bench/{name}.json"), serde_json::to_vec_pretty(&record.data)?)?;
-    kubernetes.delete("MysqlCluster", name).await?;
+    kubernetes.remove_cluster(name).await?;
     Ok(())
 }

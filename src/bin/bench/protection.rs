@@ -116,7 +116,7 @@ async fn rows_lost(kubernetes: &Kubernetes, manager: &Manager, number: usize) ->
     let lost = u32::try_from(report.verdict.lost.len())?;
     eprintln!("{fault} of {} with {replicas} replicas and {}: {lost} rows lost", series.name(), manager.name());
     if let Some(name) = name {
-        kubernetes.delete("MysqlCluster", &name).await?;
+        kubernetes.remove_cluster(&name).await?;
     }
     Ok(lost)
 }
@@ -131,7 +131,7 @@ async fn pause_ms(kubernetes: &Kubernetes, hangs: bool) -> anyhow::Result<f64> {
     let (since_us, replica) = (writers.mark("replica"), topology.servers.last_mut().context("no replica")?);
     if hangs { replica.freeze() } else { replica.crash() }?;
     ensure!(writers.acknowledged(100, DEADLINE).await, "writes did not continue");
-    kubernetes.delete("MysqlCluster", &name).await?;
+    kubernetes.remove_cluster(&name).await?;
     writers.stop().await.longest_pause_ms(since_us).context("no write was confirmed")
 }
 
@@ -144,7 +144,7 @@ async fn commit_rate(kubernetes: &Kubernetes, managed: bool, semi_sync_acks: Opt
     sleep(WINDOW).await;
     let commits = u32::try_from(writers.stop().await.counts().0 - before)?;
     if let Some(name) = name {
-        kubernetes.delete("MysqlCluster", &name).await?;
+        kubernetes.remove_cluster(&name).await?;
     }
     Ok(f64::from(commits) / WINDOW.as_secs_f64())
 }

@@ -65,14 +65,14 @@ pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table:
     if settings.includes(SWITCHOVERS) {
         let proxied = Proxied::start((&settings.operator, &[]), kubernetes, SWITCHOVERS, semi_sync()).await?;
         Box::pin(switchovers::measure(settings, kubernetes, &proxied, table)).await?;
-        kubernetes.delete("MysqlCluster", SWITCHOVERS).await?;
+        kubernetes.remove_cluster(SWITCHOVERS).await?;
     }
     if settings.includes(OVERLOAD) {
         let api = SlowApi::start(kubernetes).await?;
         let proxied =
             Proxied::start((&settings.operator, &[api.variable()]), kubernetes, OVERLOAD, semi_sync()).await?;
         Box::pin(switchovers::measure_overload(settings, kubernetes, (&proxied, &api), table)).await?;
-        kubernetes.delete("MysqlCluster", OVERLOAD).await?;
+        kubernetes.remove_cluster(OVERLOAD).await?;
     }
     if settings.includes(THROUGHPUT) {
         let cluster = (
@@ -82,7 +82,7 @@ pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table:
         let certificate = throughput::certificate(kubernetes).await?;
         let mut proxied = Proxied::start((&settings.operator, &[]), kubernetes, THROUGHPUT, cluster).await?;
         Box::pin(throughput::measure(&mut proxied, &certificate, settings.runs, table)).await?;
-        kubernetes.delete("MysqlCluster", THROUGHPUT).await?;
+        kubernetes.remove_cluster(THROUGHPUT).await?;
     }
     Ok(())
 }

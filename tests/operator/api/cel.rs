@@ -87,11 +87,11 @@ async fn defaults_are_filled_in_by_the_api_server() {
     assert_eq!(spec["tls"]["mode"], "Preferred");
     let typed: baton::api::MysqlClusterSpec = serde_json::from_value(spec.clone()).unwrap();
     let mut effective = spec.clone();
-    // These defaults differ for instances, so the API server leaves them to the operator.
+    // These defaults depend on other fields, so the API server leaves them to the operator.
     let in_code = serde_json::json!({
-        "durability": { "mode": "AsFound" },
-        "detection": { "tier": "Standard", "replicationSettings": "Report" },
-        "failover": { "readOnlyPrimary": "DetectOnly", "rebuild": "Never" },
+        "durability": { "mode": "Auto" },
+        "detection": { "tier": "Standard", "replicationSettings": "Enforce" },
+        "failover": { "intermediate": "Automatic", "readOnlyPrimary": "AfterRestart", "rebuild": "Never" },
     });
     json_patch::merge(&mut effective, &in_code);
     assert_eq!(serde_json::to_value(typed).unwrap(), effective, "the types and the schema have the same defaults");

@@ -67,6 +67,7 @@ async fn newer_replica_with_all_data_is_promoted_over_older_lagging_one() {
     site.write(1, 5).await;
     site.replicated(1, &[2]).await;
     let rows = site.rows(1).await;
+    site.fixture.protected("shop", &site.addr(1)).await;
 
     assert_eq!(site.fail_over(1).await, 2);
     assert_eq!(site.rows(2).await, rows);

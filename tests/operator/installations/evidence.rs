@@ -41,7 +41,7 @@ async fn expired_password_and_required_tls_are_reported_while_replicas_are_conne
 #[tokio::test]
 async fn full_stopped_and_stranded_replicas_are_reported() {
     let site = Site::start("obstacles", three(Series::Mysql80, &[])).await;
-    site.ready(json!({})).await;
+    site.ready(crate::fixture::as_found(json!({}))).await;
 
     let mut clients = Vec::new();
     for index in [1, 2] {

@@ -101,7 +101,7 @@ async fn switchover_starts_the_applier_that_it_needs_before_it_blocks_writes() {
 #[tokio::test]
 async fn chosen_server_that_dies_with_its_epoch_row_rejoins() {
     let mut site = Site::start("abandoned-row", three(Series::Mysql80, &[])).await;
-    site.ready(site.preferring(1)).await;
+    site.ready(crate::fixture::as_found(site.preferring(1))).await;
     site.fixture.arm_failpoint("STOP after:WriteEpoch");
     site.kill(0);
     kill_after_epoch_write(&mut site, 1).await;

@@ -18,7 +18,7 @@ use super::{
     site::{Site, assert_contains},
 };
 use crate::{
-    fixture::{API_SERVER, Fixture, root, servers, servers_apart},
+    fixture::{API_SERVER, Fixture, as_found, root, servers, servers_apart},
     hooks::secret,
 };
 
@@ -61,7 +61,9 @@ async fn runbook_goes_from_the_inventory_to_the_chat_message() {
     let (fixture, mut pay, platform) = (&site.fixture, servers_apart().await, servers(0, &[]).await);
     let platform = &platform.servers[0];
     orchestrator_account(fixture, &pay).await;
-    pay.servers[0].query("GRANT SYSTEM_USER ON *.* TO orchestrator@'127.%'").await.unwrap();
+    for grant in ["SYSTEM_USER ON *.*", "INSERT ON mysql.plugin"] {
+        pay.servers[0].query(&format!("GRANT {grant} TO orchestrator@'127.%'")).await.unwrap();
+    }
     let consul = apply_example(&site, platform, &dns, &pay).await;
     let fleet = async || fixture.kubernetes.get("MysqlFleet", "runbook").await.unwrap().unwrap().data["status"].take();
     fixture.until("one protected cluster", async || equal(&fleet().await["protected"], &1)).await;
@@ -114,8 +116,8 @@ async fn queried_domain_and_consul_keys_follow_a_cluster_that_is_created_again()
     orchestrator_account(&fixture, &pay).await;
     secret(&fixture, "tsig", json!({ "name": KEY[0], "algorithm": KEY[1], "secret": KEY[2] })).await;
     secret(&fixture, "consul", json!({ "token": TOKEN })).await;
-    let mut spec =
-        json!({ "clusterName": "Pay_1", "routing": { "consul": { "url": consul.url, "secretName": "consul" } } });
+    let routing = json!({ "consul": { "url": consul.url, "secretName": "consul" } });
+    let mut spec = as_found(json!({ "clusterName": "Pay_1", "routing": routing }));
     let keys = || ["pay-1", "Pay_1"].map(|name| consul.read(&format!("{PREFIX}{name}")));
     let points_to =
         async |to: String| fixture.until("both keys", async || keys().iter().all(|it| it.as_ref() == Some(&to))).await;

@@ -39,7 +39,10 @@ async fn orchestrator_account_finds_the_replicas_and_doctor_prints_sql_that_runs
         fixture.until("the replicas", async || equal(&status().await["answering"], "3/3")).await;
         fixture.until("the missing rights", async || status().await.to_string().contains("MissingRights")).await;
         let report = site.plugin(&format!("doctor {name}")).await.1;
-        assert_contains(&report, &["GRANT SELECT ON performance_schema.*", "ON baton.*"]);
+        assert_contains(
+            &report,
+            &["GRANT SELECT ON performance_schema.*", "ON baton.*", "GRANT INSERT ON mysql.plugin"],
+        );
         for statement in report.lines().map(str::trim).filter(|line| line.starts_with("GRANT ")) {
             topology.servers[0].query(statement).await.unwrap();
         }

@@ -162,7 +162,7 @@ fn server(cx: &Context<'_>, addr: &ServerAddr, state: &ServerState) -> Vec<Analy
         found.extend(semi_sync::analyse(cx, addr, state, seen));
         found.extend(stall::analyse(cx, addr, state, seen));
         found.extend(replica::rejecting_new_connections(addr, seen));
-        found.extend(replica::missing_privileges(addr, seen));
+        found.extend(replica::missing_privileges(cx, addr, seen));
         found.extend(replica::disk_full(addr, seen));
         found.extend(replica::unsafe_after_restart(cx, addr, seen));
         found.extend(replica::analyse(cx, addr, seen));

@@ -217,7 +217,8 @@ fn unsynced_replica_may_lose_writes_with_its_host() -> bool {
 
 fn old_transactions_are_not_lost() -> bool {
     let begins_after = |ms| {
-        let mut cluster = Cluster::primary_and_replicas(1);
+        let mut cluster = Cluster::primary_and_replicas(2);
+        cluster.server("r2").observation.settings.log_bin = false;
         cluster.lose_source("r1");
         cluster.look();
         cluster.server("p").observation.executed = transactions(1, 110);

@@ -52,8 +52,15 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
     let tags = (executed.has_tags() && !privileges::holds(&survey.privileges, GTID_TAG)).then_some(GTID_TAG);
     let risks = survey.channels.iter().filter(|_| version.flavor == Flavor::MySql);
     let is_blind = cache.denied.contains(&Part::Dumps) || cache.denied.contains(&Part::Heartbeats);
-    let schemas =
-        [(is_blind, SchemaGrant::PerformanceSchema), (!survey.grants.may_cover("INSERT", "baton"), SchemaGrant::Baton)];
+    let schemas = [
+        (is_blind, SchemaGrant::PerformanceSchema),
+        (!survey.grants.may_cover("INSERT", "baton"), SchemaGrant::Baton),
+        (version.flavor == Flavor::MySql && !survey.grants.may_cover("INSERT", "mysql"), SchemaGrant::Plugins),
+        (
+            probed.may_persist_read_only && !privileges::holds(&survey.privileges, "PERSIST_RO_VARIABLES_ADMIN"),
+            SchemaGrant::PersistOnly,
+        ),
+    ];
     Setup {
         account: survey.grants.account(),
         missing_schemas: schemas.into_iter().filter_map(|(is_missing, grant)| is_missing.then_some(grant)).collect(),

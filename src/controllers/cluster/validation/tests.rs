@@ -76,7 +76,7 @@ async fn defaults_are_filled_in() {
     assert_eq!((desired.epoch, desired.primary), (Epoch(6), Some(addr("db-1:3306"))));
     assert_eq!(desired.connect.account.user, "baton");
     assert!(!format!("{:?}", desired.connect).contains("hunter2"));
-    assert_eq!((desired.routing, policy.semi_sync, &desired.semi_sync), (None, None, &None));
+    assert_eq!((desired.routing, &desired.semi_sync), (None, &None));
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     model::{
         id::ServerAddr,
-        observation::{Channel, FailureKind, Observation},
+        observation::{Channel, FailureKind, Observation, SchemaGrant},
         policy::Mode,
         snapshot::ServerState,
     },
@@ -46,9 +46,17 @@ pub(super) fn rejecting_new_connections(addr: &ServerAddr, seen: &Observation) -
 }
 
 /// Diagnoses a server on which Baton's account lacks a privilege that a failover step needs.
-pub(super) fn missing_privileges(addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
+pub(super) fn missing_privileges(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
+    // With `DetectOnly`, this shows what turning automatic failover on will need.
+    let protects = cx.policy.semi_sync.is_some() || cx.policy.failover.mode == Mode::DetectOnly;
+    let lacks_plugin = seen.semi_sync.source.is_none() || seen.semi_sync.replica_enabled.is_none();
+    let is_needed = |grant: &&SchemaGrant| match grant {
+        SchemaGrant::Plugins => protects && lacks_plugin && seen.identity.version.has_semi_sync_wait_point(),
+        SchemaGrant::PersistOnly => protects && seen.settings.writable() && !cx.policy.is_instance(addr),
+        SchemaGrant::PerformanceSchema | SchemaGrant::Baton => true,
+    };
     let lacks: Vec<&str> = seen.lacks.iter().chain(&seen.setup.optional_rights).map(String::as_str).collect();
-    let schemas = || seen.setup.missing_schemas.iter().map(|grant| grant.describe());
+    let schemas = || seen.setup.missing_schemas.iter().filter(is_needed).map(|grant| grant.describe());
     let global = (!lacks.is_empty()).then(|| lacks.join(", "));
     let names: Vec<_> =
         global.clone().into_iter().chain(schemas().map(|(grant, aim)| format!("{grant} {aim}"))).collect();

@@ -115,7 +115,7 @@ impl<'a> Context<'a> {
         let waits = |source: &&SemiSyncSource| {
             source.wait_no_replica && source.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS
         };
-        self.primary.1.semi_sync.source.as_ref().filter(waits)?;
+        self.primary.1.semi_sync.source.as_ref().filter(waits).filter(|_| !self.policy.may_run_alone())?;
         let durability = Durability::found(self.snapshot, self.primary.0);
         let others = durability.ackers.iter().filter(|other| *other != addr && self.acknowledges(other)).count();
         let few = u32::try_from(others).unwrap_or(u32::MAX) < durability.wait_count;

@@ -66,13 +66,17 @@ pub struct AccountEntry {
     pub changed_since_login: bool,
 }
 
-/// A grant on a schema. Baton fails over without it, but skips a part of its work.
+/// A grant that the steps of a failover do not need, but another part of Baton's work does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SchemaGrant {
     /// Reading `performance_schema`.
     PerformanceSchema,
     /// Writing the tables of the schema `baton`.
     Baton,
+    /// Loading plugins.
+    Plugins,
+    /// Persisting a variable without changing its current value.
+    PersistOnly,
 }
 
 impl SchemaGrant {
@@ -83,6 +87,8 @@ impl SchemaGrant {
                 ("SELECT ON performance_schema.*", "to see heartbeats, locks and semi-sync ACKs")
             }
             Self::Baton => ("CREATE, SELECT, INSERT ON baton.*", "to store the epoch"),
+            Self::Plugins => ("INSERT ON mysql.plugin", "to load semi-sync, which a lossless failover needs"),
+            Self::PersistOnly => ("PERSIST_RO_VARIABLES_ADMIN ON *.*", "to make the primary restart read-only"),
         }
     }
 }
