@@ -173,7 +173,8 @@ impl Snapshot {
             return known.protection.as_ref().map(|protection| protection.found.clone()).unwrap_or_default();
         }
         let source = self.primary.as_ref().and_then(|addr| self.last(addr)?.semi_sync.source.as_ref());
-        let acks = |addr: &&ServerAddr| self.last(addr).is_some_and(|seen| seen.semi_sync.acknowledges());
+        let acks =
+            |addr: &&ServerAddr| self.last(addr).is_some_and(|seen| seen.semi_sync.replica_enabled == Some(true));
         let ackers = self.servers.keys().filter(acks).cloned().collect();
         Found { source: source.map(SourceSettings::of).unwrap_or_default(), ackers }
     }

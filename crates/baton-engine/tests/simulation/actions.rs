@@ -224,8 +224,7 @@ impl RunningAction<'_> {
             Action::RestartReceiver => self.all([Statement::StopReceiver, Statement::StartReceiver]).await?,
             Action::StartApplier => self.execute(Statement::StartApplier).await?,
             Action::WaitApplied { set, wait_ms } => {
-                let wait_ms = (*wait_ms).min(self.left_ms());
-                self.execute(Statement::WaitApplied(set.clone(), wait_ms)).await?;
+                self.execute(Statement::WaitApplied(set.clone(), (*wait_ms).min(self.left_ms()))).await?;
             }
             Action::Fence => {
                 let (offline, off) = (Statement::Offline(true), Statement::SemiSyncSource(false, 0));
@@ -272,10 +271,8 @@ impl RunningAction<'_> {
             Action::RemoveSourceTest => self.temporary(Temporary::RemoveTest).await?,
             Action::DeferBinlogSync => self.temporary(Temporary::DeferSync(true)).await?,
             Action::RestoreBinlogSync => self.temporary(Temporary::DeferSync(false)).await?,
-            // Simulated servers always have the correct replication settings.
-            Action::EnforceReplicationSettings { .. } => {}
-            // Their binary logs have no files.
-            Action::FlushBinaryLogs { .. } => {}
+            // Simulated servers always have the correct replication settings, and their binary logs have no files.
+            Action::EnforceReplicationSettings { .. } | Action::FlushBinaryLogs { .. } => {}
             Action::StartReplication => self.all([Statement::StartReceiver, Statement::StartApplier]).await?,
             Action::StopReplication => self.stop_replication().await?,
             Action::DiscardRelayLog => self.execute(Statement::ForgetSource).await?,

@@ -88,7 +88,7 @@ pub fn membership(status: &SemiSyncStatus) -> Option<Membership> {
         acks: status.acks,
         ackers: ackers.collect::<Result<_, _>>().ok()?,
         uuids: uuids.collect::<Option<_>>()?,
-        protection: status.auto.as_ref().map(protection),
+        protection: status.auto.as_deref().map(protection),
         persisted_read_only: status.persisted_read_only.iter().cloned().collect(),
     })
 }
@@ -99,7 +99,7 @@ fn to_status(membership: &Membership) -> SemiSyncStatus {
         acks: membership.acks,
         ackers: membership.ackers.iter().map(ToString::to_string).collect(),
         uuids: membership.uuids.iter().map(|(addr, uuid)| (addr.to_string(), uuid.clone())).collect(),
-        auto: membership.protection.as_ref().map(auto_status),
+        auto: membership.protection.as_ref().map(auto_status).map(Box::new),
         persisted_read_only: membership.persisted_read_only.iter().cloned().collect(),
     }
 }

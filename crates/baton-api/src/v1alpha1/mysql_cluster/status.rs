@@ -405,7 +405,7 @@ pub struct SemiSyncStatus {
 
     /// State of durability.mode Auto.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub auto: Option<AutoStatus>,
+    pub auto: Option<Box<AutoStatus>>,
 
     /// server_uuid of the servers on which Baton may have persisted super_read_only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
