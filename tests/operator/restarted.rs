@@ -52,7 +52,9 @@ async fn primary_is_made_writable_after_a_restart_of_all_servers() {
     fixture.until("the status shows the reason", reported).await;
     assert!(fixture.kubernetes.list("MysqlFailover").await.unwrap().is_empty());
 
-    let spec = json!({ "discovery": { "follow": false }, "durability": kept });
+    let spec = json!({
+        "discovery": { "follow": false }, "durability": kept, "failover": { "readOnlyPrimary": "Automatic" },
+    });
     fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &spec).await.unwrap();
     let (asked, at_us) = (Instant::now(), writers.mark("asked"));
     let record = fixture.record("shop-epoch-1", "Succeeded", |status| status["phase"] == "Succeeded").await;

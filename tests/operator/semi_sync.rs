@@ -102,6 +102,8 @@ async fn semi_sync_is_enabled_repaired_and_survives_a_failover_without_loss() {
     let written = semi_sync_status(&fixture).await;
     assert_eq!(written["source"], topology.servers[0].addr().to_string());
     assert_eq!(written["ackers"].as_array().map(Vec::len), Some(2), "{written}");
+    let listed = async || semi_sync_status(&fixture).await["persistedReadOnly"].as_array().map(Vec::len) == Some(3);
+    fixture.until("every server restarts read-only", listed).await;
     fixture.idle(Duration::from_secs(8)).await;
     assert_timeout_is_reverted(&fixture, &topology).await;
 

@@ -104,6 +104,8 @@ async fn runbook_goes_from_the_inventory_to_the_chat_message() {
     fixture.until("the keys", async || keys()[0].as_deref() == Some(new) && keys()[1].is_some()).await;
 
     platform.query("DELETE FROM app.clusters WHERE name = 'Pay_1'").await.unwrap();
+    fixture.until("the reason to keep the routes", async || fleet().await.to_string().contains("not pruned")).await;
+    pay.servers[1..].iter_mut().for_each(|server| server.crash().unwrap());
     fixture.until("the retired names are gone", async || equal(&names().concat(), "")).await;
     fixture.until("the retired keys are gone", async || keys().iter().all(Option::is_none)).await;
 }
