@@ -114,7 +114,7 @@ impl World {
                 let at = if before { Mono(self.now.0 - 500) } else { self.now };
                 let clients = if server.index == 0 { clients } else { 0 };
                 let mut seen = server.observe(at, clients, self.wait_count, before || serves);
-                if server.index == 0 && (before || !self.open_book) {
+                if server.index == 0 && !self.open_book {
                     seen.executed.clone_from(&self.old_probed_set);
                 }
                 let answers = server.alive && !server.cut;

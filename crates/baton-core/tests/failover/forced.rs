@@ -353,7 +353,10 @@ fn stalled_primary_is_fenced_without_setting_read_only_first() {
 
 /// Runs a forced failover of a primary whose commits have hung for `hung_ms`.
 fn forced_while_it_hangs(world: &mut World, hung_ms: u64, binlog_writes: Option<u64>) -> Recovery {
-    let mut machine = force(world, &policy(3), None, false);
+    // The first probe of the primary shows all its commits, so their age is unknown and only this allows their loss.
+    let mut policy = policy(3);
+    policy.failover.data_loss = (world.wait_count == 0).then_some(DataLoss::Accept);
+    let mut machine = force(world, &policy, None, false);
     let mut snapshot = world.snapshot();
     let old = snapshot.servers.get_mut(&addr(0)).unwrap();
     let since = Mono(old.last.as_ref().unwrap().at.0 - hung_ms);
