@@ -42,7 +42,11 @@ use crate::{
         cluster::validation::{Desired, Invalid, cluster_name, routes, servers, under_maintenance, validate},
         failover::records::{membership::membership, rebuild::rebuilds},
         instances::{members, standby},
-        model::{connect::SessionState, off::Off, routes::queried_domain},
+        model::{
+            connect::SessionState,
+            off::{Off, releases_servers},
+            routes::queried_domain,
+        },
         quarantine::export_job::exported_servers,
         shared::shards::{Shards, Term},
     },
@@ -128,14 +132,16 @@ struct Fingerprint {
 }
 
 impl Fingerprint {
-    fn off(&self, spec: &MysqlClusterSpec) -> Off {
+    fn off(&self, cluster: &MysqlCluster) -> Off {
         let registered = self.registered.downtimes.iter().chain(&self.registered.maintenance);
         let maintenance = registered.filter_map(|entry| entry.server.parse().ok()).chain(self.maintenance.clone());
         let all_paused = match &self.recoveries {
             Recoveries::Disabled(reason) => Some(reason.clone()),
             Recoveries::Enabled => None,
         };
-        Off::new(&serde_json::json!(spec), all_paused, maintenance.collect())
+        let mut off = Off::new(&serde_json::json!(cluster.spec), all_paused, maintenance.collect());
+        off.releases = releases_servers(cluster);
+        off
     }
 }
 
@@ -321,7 +327,7 @@ impl Reconciler {
                 },
                 stop,
                 changes: fingerprint.registered.changes.clone(),
-                off: Some(fingerprint.off(spec)),
+                off: Some(fingerprint.off(cluster)),
             }),
         };
         self.last_sent = Some(fingerprint);

@@ -23,7 +23,7 @@ use crate::{
         failover::records::{membership::membership, rebuild},
         hooks::spec as hook_spec,
         instances::members,
-        model::{connect::SessionState, key_of, routes::ExternalRoutes},
+        model::{connect::SessionState, key_of, off, routes::ExternalRoutes},
         quarantine::export_job,
     },
     core::model::{
@@ -175,7 +175,9 @@ pub(crate) fn validate(
         verification: verification(&spec.tls),
         instances: instance_policy(cluster, secrets)?,
     };
-    failover::release_if_deleted(&mut policy, cluster);
+    if off::releases_servers(cluster) {
+        off::release(&mut policy);
+    }
     policy.promotion.rules.extend(members::adoption_rule(cluster));
     // The other side of a standby replicates from this cluster, but is no part of it.
     policy.discovery.follow &= status.standby.is_none();

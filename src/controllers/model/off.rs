@@ -4,9 +4,12 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use super::desired::Desired;
-use crate::core::model::{
-    id::ServerAddr,
-    policy::{Mode, ReadOnlyPrimary},
+use crate::{
+    core::model::{
+        id::ServerAddr,
+        policy::{Mode, Policy, ReadOnlyPrimary},
+    },
+    v1alpha1::MysqlCluster,
 };
 
 /// The fields of a spec that turn automatic actions off, as JSON pointers.
@@ -27,6 +30,18 @@ pub(crate) fn switched_off(spec: &serde_json::Value) -> BTreeSet<&'static str> {
     SWITCHES.into_iter().filter(|switch| spec.pointer(switch) == Some(&off_value(switch))).collect()
 }
 
+/// Checks whether a cluster is being deleted and leaves existing servers behind.
+pub(crate) fn releases_servers(cluster: &MysqlCluster) -> bool {
+    cluster.metadata.deletion_timestamp.is_some() && !cluster.spec.has_only_instances()
+}
+
+/// Makes the engine undo its changes to the servers. Without their semi-sync, a failover would have no proof.
+pub(crate) fn release(policy: &mut Policy) {
+    if policy.semi_sync.take().is_some() {
+        (policy.auto, policy.failover.mode) = (false, Mode::DetectOnly);
+    }
+}
+
 /// The actions that a rejected version of a cluster turns off.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Off {
@@ -34,16 +49,18 @@ pub struct Off {
     /// The message of the global switch, if it has paused all clusters.
     all_paused: Option<String>,
     maintenance: BTreeSet<ServerAddr>,
+    /// The result of [`releases_servers`].
+    pub(crate) releases: bool,
 }
 
 impl Off {
     pub(crate) fn new(spec: &serde_json::Value, all_paused: Option<String>, maintenance: BTreeSet<ServerAddr>) -> Self {
-        Self { switches: switched_off(spec), all_paused, maintenance }
+        Self { switches: switched_off(spec), all_paused, maintenance, releases: false }
     }
 
     /// Returns the last valid version with these actions turned off. Nothing is turned on.
     pub(crate) fn apply(&self, valid: &Arc<Desired>) -> Arc<Desired> {
-        if self.switches.is_empty() && self.all_paused.is_none() && self.maintenance.is_empty() {
+        if self.switches.is_empty() && self.all_paused.is_none() && self.maintenance.is_empty() && !self.releases {
             return Arc::clone(valid);
         }
         let mut desired = Desired::clone(valid);
@@ -66,6 +83,9 @@ impl Off {
         }
         if is_off(MODE) && policy.auto {
             (policy.auto, policy.semi_sync, policy.detection.enforce) = (false, None, false);
+        }
+        if self.releases {
+            release(policy);
         }
         Arc::new(desired)
     }

@@ -454,3 +454,35 @@ async fn rejected_version_still_turns_baton_off() {
         }
     }
 }
+
+/// `kubectl delete -f` also deletes the Secret. The last valid version still has the password.
+#[tokio::test(start_paused = true)]
+async fn deletion_restores_the_servers_even_if_the_spec_is_rejected() {
+    use crate::controllers::cluster::supervisors::Supervised;
+
+    for (mode, secret) in [("Auto", "missing"), ("SemiSync", "missing"), ("SemiSync", "s")] {
+        let server = ApiServer::new();
+        put_secret(&server, "YQ==");
+        let mut spec = json!({ "servers": [{ "host": "db-1" }], "durability": { "mode": mode } });
+        put_cluster(&server, "shop", 1, &spec);
+        let mut fixture = Fixture::start(&server);
+        let mut supervised = Supervised::new(Default::default());
+        supervised.accept(Arc::new(fixture.desired("shop").await));
+        let manages = |it: &Supervised| it.resources.borrow().desired.as_ref().unwrap().policy.semi_sync.is_some();
+        assert!(manages(&supervised));
+        spec["credentials"] = json!({ "secretName": secret });
+        let metadata = json!({ "name": "shop", "namespace": "default", "generation": 9, "finalizers": ["example.com/held"],
+            "creationTimestamp": "2026-01-01T00:00:01Z", "deletionTimestamp": "2026-01-02T00:00:00Z" });
+        let kind = "MysqlCluster";
+        server.put(
+            "mysqlclusters",
+            &json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }),
+        );
+        match fixture.next().await.what {
+            Change::Invalid(refusal) => supervised.refuse(refusal),
+            Change::Desired(desired) => supervised.accept(desired.into()),
+            other => panic!("{other:?}"),
+        }
+        assert!(!manages(&supervised), "{mode} with the Secret {secret}");
+    }
+}

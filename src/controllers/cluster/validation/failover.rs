@@ -1,7 +1,7 @@
 //! Converts `spec.detection`, `spec.failover` and `spec.durability` to the core's policy types.
 
 use crate::{
-    core::model::policy::{DataLoss, Detection, Failover, Mode, OldPrimary, Policy, ReadOnlyPrimary, SemiSync, Tier},
+    core::model::policy::{DataLoss, Detection, Failover, Mode, OldPrimary, ReadOnlyPrimary, SemiSync, Tier},
     v1alpha1::{mysql_cluster as wire, mysql_cluster::MysqlClusterSpec},
 };
 
@@ -65,14 +65,6 @@ pub(super) fn semi_sync(spec: &MysqlClusterSpec) -> Option<SemiSync> {
         wire::DurabilityMode::Auto => Some(SemiSync::AUTO),
         wire::DurabilityMode::SemiSync => Some(SemiSync { acks, zones, lowers: false }),
         wire::DurabilityMode::AsFound => None,
-    }
-}
-
-/// Makes the engine undo its changes to the servers of a cluster that is being deleted.
-pub(super) fn release_if_deleted(policy: &mut Policy, cluster: &wire::MysqlCluster) {
-    let may_have_changed = cluster.has_changed_servers() || policy.auto && !cluster.spec.has_only_instances();
-    if cluster.metadata.deletion_timestamp.is_some() && may_have_changed {
-        (policy.semi_sync, policy.auto, policy.failover.mode) = (None, false, Mode::DetectOnly);
     }
 }
 
