@@ -107,6 +107,7 @@ fn certificates_are_verified_as_orchestrator_verified_them() {
     let clusters = Clusters { named: vec!["shop=10.0.0.1".parse().unwrap()], fleet: None };
     for (text, ca) in [
         (r#"{ "MySQLTopologyUseMutualTLS": true }"#, Some("ca.crt=/etc/ssl/certs/ca-certificates.crt")),
+        (r#"{ "MySQLTopologyUseMixedTLS": true }"#, Some("ca.crt=/etc/ssl/certs/ca-certificates.crt")),
         (r#"{ "MySQLTopologySSLCAFile": "/ca.pem" }"#, Some("ca.crt=/ca.pem")),
         (r#"{ "MySQLTopologyUseMutualTLS": true, "MySQLTopologySSLSkipVerify": true }"#, None),
     ] {

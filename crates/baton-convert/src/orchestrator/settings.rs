@@ -31,6 +31,21 @@ pub const DIFFERENT: &[(&[&str], &str)] = &[
          durability.mode to AsFound and failover.dataLoss to Accept",
     ),
     (
+        &[],
+        "orchestrator logs in to a replica in any network; after the first contact, Baton logs in only within the subnets \
+         of the servers that it knows. List other networks in discovery.networks",
+    ),
+    (
+        &[
+            "MySQLTopologyUseMixedTLS",
+            "MySQLTopologyUseMutualTLS",
+            "MySQLTopologySSLCAFile",
+            "MySQLTopologySSLSkipVerify",
+        ],
+        "orchestrator verifies a server that requires TLS against the system CAs; Baton uses TLS wherever it is offered, \
+         and verifies certificates once tls.caSecretName names a CA",
+    ),
+    (
         &["DelayMasterPromotionIfSQLThreadNotUpToDate", "FailMasterPromotionIfSQLThreadNotUpToDate"],
         "orchestrator makes a new primary writable before it has applied its relay logs; Baton waits for them",
     ),

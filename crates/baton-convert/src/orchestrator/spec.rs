@@ -149,19 +149,20 @@ fn discovery(file: &File, report: &mut ReportBuilder) -> Discovery {
 
 /// The bundle of the system's certificate authorities on Debian, Ubuntu and Alpine.
 const SYSTEM_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
+const MIXED_TLS: &str = "MySQLTopologyUseMixedTLS";
 
 fn tls(file: &File, options: &Options, report: &mut ReportBuilder) -> Tls {
     let ca = file.text("MySQLTopologySSLCAFile");
     let (is_mutual, verifies) = (file.flag("MySQLTopologyUseMutualTLS"), !file.flag("MySQLTopologySSLSkipVerify"));
-    // Mixed TLS is on unless the file turns it off.
-    let is_mixed = file.flag("MySQLTopologyUseMixedTLS") || !file.given().contains("MySQLTopologyUseMixedTLS");
+    // Mixed TLS is on unless the file turns it off. A file that does not mention TLS is taken for one without it.
+    let is_mixed = file.flag(MIXED_TLS) || ca.is_some() && !file.given().contains(MIXED_TLS);
     if !is_mutual {
-        if !(is_mixed && verifies && ca.is_some()) {
+        if !(is_mixed && verifies) {
             return Tls::default();
         }
         report.note(
-            "MySQLTopologySSLCAFile",
-            "orchestrator used TLS only with servers that require it, but Baton verifies every server against this CA; \
+            if ca.is_some() { "MySQLTopologySSLCAFile" } else { MIXED_TLS },
+            "orchestrator used TLS only with servers that require it, but Baton verifies every server against the CA; \
              remove spec.tls if some server has no certificate",
         );
     }
@@ -179,7 +180,7 @@ fn tls(file: &File, options: &Options, report: &mut ReportBuilder) -> Tls {
     let mode = if ca_secret_name.is_some() { TlsMode::VerifyIdentity } else { TlsMode::Required };
     if ca.is_none() && verifies {
         report.note(
-            "MySQLTopologyUseMutualTLS",
+            if is_mutual { "MySQLTopologyUseMutualTLS" } else { MIXED_TLS },
             "orchestrator verified server certificates against the system CAs; create the Secret baton-mysql-ca from \
              the bundle of its host, which is /etc/pki/tls/certs/ca-bundle.crt on Red Hat",
         );
