@@ -6,7 +6,3 @@ pub mod backend;
 pub mod openapi;
 pub mod orchestrator;
 pub mod ui;
-
-// Module paths of earlier releases, kept as aliases.
-#[doc(hidden)]
-pub use self::{openapi as description, ui as page};

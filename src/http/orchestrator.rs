@@ -33,10 +33,6 @@ pub mod timestamps;
 pub mod tree;
 pub(crate) mod unsupported;
 
-// Module paths of earlier releases, kept as aliases.
-#[doc(hidden)]
-pub use self::{health as meta, operations as acts};
-
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use axum::{

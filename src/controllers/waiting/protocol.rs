@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::core::model::id::ServerAddr;
 
 /// Raise this with every change. It is a part of a pool's identity, so both sides always have the same version.
-pub(crate) const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 3;
 
 pub(crate) const HEARTBEAT: &str = "/heartbeat";
 pub(crate) const FAILOVER: &str = "/failover";
