@@ -230,6 +230,49 @@ async fn fence_confirms_no_commit_that_begins_during_it_on_mariadb() {
     }
 }
 
+/// Waiting commits use up the connections of a primary that is cut off, and their clients keep reconnecting.
+#[tokio::test(flavor = "multi_thread")]
+async fn fence_confirms_no_commit_on_a_full_mariadb() {
+    let topology = topology(Series::MariaDb1011, Some(1)).await;
+    let (acts, addrs) = (Acts::new(options()), topology.addresses());
+    for replica in &addrs[1..] {
+        acts.act(replica, Action::StopReceiver).await;
+    }
+    for round in 0..10_u64 {
+        acts.act(&addrs[0], Action::Look).await;
+        let mut admin = topology.servers[0].connect(Account::Baton).await.unwrap();
+        admin.query_drop("SET GLOBAL max_connections = 20").await.unwrap();
+        let insert = |writer: u64| {
+            let app = servers::options(&addrs[0], Account::App);
+            tokio::spawn(async move {
+                let text = format!("INSERT INTO app.writes (writer, sequence) VALUES ({writer}, {round})");
+                loop {
+                    match async { Conn::new(app.clone()).await?.query_drop(&text).await }.await {
+                        Ok(()) => return true,
+                        Err(mysql_async::Error::Server(error)) if error.code == 1290 => return false,
+                        Err(_) => tokio::task::yield_now().await,
+                    }
+                }
+            })
+        };
+        let commits = Vec::from_iter((0..30).map(insert));
+        // Administrators have one further connection.
+        let mut last = Vec::new();
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        while let Ok(session) = topology.servers[0].connect(Account::Baton).await {
+            last.push(session);
+        }
+        acts.act(&addrs[0], Action::Fence).await;
+        for commit in commits {
+            assert!(!commit.await.unwrap(), "a commit was confirmed without an ACK in round {round}");
+        }
+        assert_eq!(topology.servers[0].value("SELECT @@GLOBAL.max_connections").await.unwrap(), "20");
+        let again =
+            "SET GLOBAL rpl_semi_sync_master_enabled = ON, GLOBAL read_only = OFF, GLOBAL max_connections = 100";
+        topology.servers[0].query(again).await.unwrap();
+    }
+}
+
 #[tokio::test]
 async fn heartbeat_interval_and_net_timeout_are_enforced() {
     for series in [Series::Mysql56, Series::Mysql97, Series::MariaDb1011] {

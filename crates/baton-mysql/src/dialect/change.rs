@@ -96,6 +96,12 @@ pub fn connections(more: u32) -> String {
     format!("SET GLOBAL max_connections = @@GLOBAL.max_connections + {more}")
 }
 
+/// Undoes [`connections`].
+#[must_use]
+pub fn fewer_connections(fewer: u32) -> String {
+    format!("SET GLOBAL max_connections = @@GLOBAL.max_connections - {fewer}")
+}
+
 /// Starts all receiver threads.
 #[must_use]
 pub fn start_receiver(version: Version) -> String {

@@ -15,6 +15,7 @@ use super::super::{
 };
 use crate::{
     dialect::{
+        change,
         probe::{PROCESSES, Part},
         promotion, semi_sync,
     },
@@ -33,6 +34,8 @@ const LATE_FENCE: Duration = Duration::from_secs(60);
 const READ_ONLY_WAIT: Duration = Duration::from_millis(400);
 /// Time after which a pending `SET GLOBAL read_only` is checked for a lock wait.
 const LOCK_CHECK: Duration = Duration::from_millis(50);
+/// Number of connections that a full server allows in addition while the fence opens its second session.
+const SPARE_CONNECTIONS: u32 = 100;
 /// Timeout and polling interval of a switchover's wait for XA transactions.
 const XA_WAIT: Duration = Duration::from_millis(400);
 const XA_POLL: Duration = Duration::from_millis(10);
@@ -165,16 +168,22 @@ impl ActionContext<'_> {
         let bound = || Instant::now().checked_add(max_wait).map_or(last, |bound| bound.min(last));
         let bounded = max_wait < Duration::MAX;
         let mut second = Box::pin(self.second_session(bound())).await;
-        if second.is_err() && !self.version().has_offline_mode() {
-            // The server may be at `max_connections`, and no client has been killed yet.
-            self.kill_clients().await?;
+        if second.as_ref().is_err_and(|error| error.kind == FailureKind::Saturated)
+            && !self.version().has_offline_mode()
+        {
+            // No client has been killed yet, and a kill frees no connection whose commit waits behind another.
+            self.execute("SET GLOBAL max_connections", &change::connections(SPARE_CONNECTIONS)).await?;
             second = Box::pin(self.second_session(bound())).await;
+            self.execute("SET GLOBAL max_connections", &change::fewer_connections(SPARE_CONNECTIONS)).await?;
         }
         // If the server refuses a second session, fence as far as one session can. Clients may then reconnect before the
-        // server is read-only.
+        // server is read-only, so without `offline_mode`, semi-sync must stay on.
+        let lets_clients_in = semi_sync_on && !self.version().has_offline_mode();
         let mut second = match second {
             Ok(second) => second,
-            Err(error) if error.kind == FailureKind::Silent && bounded => return Err(Failed::Writer(error)),
+            Err(error) if error.kind == FailureKind::Silent && bounded || lets_clients_in => {
+                return Err(Failed::Writer(error));
+            }
             Err(_) => return Ok(()),
         };
         let (id, text, until) = (second.id(), promotion::read_only_at_once(self.version()), bound());
