@@ -110,6 +110,9 @@ rules! {
     SetDecides, "Auto 7", "core::failover::recovery::protection", "A recovery acquires its epoch only if the semi-sync membership is still the one on which it was decided.";
     CopiedFirst, "Auto 5", "core::model::snapshot::watermark", "A semi-sync replica stops counting only after another one has every transaction for which it may have sent an ACK.";
     SilentCounts, "Auto 5", "core::model::durability", "A silent semi-sync replica counts in N, unless the primary has died and had stopped listing it.";
+    BootsWithAcks, "Auto 5", "core::maintain::semi_sync::auto", "A member that is down stays in the set if it had semi-sync on before Baton's first change.";
+    SwitchoverProof, "Switching over 4", "core::failover::recovery::switchover", "A switchover whose primary dies before its writes are blocked goes on only with lossless semi-sync.";
+    UnseenShutdown, "The old primary", "core::model::snapshot", "The errant transactions of an existing server that restarted unseen count as possibly confirmed.";
     AloneWinner, "Auto 8", "core::failover::recovery::fence", "A chosen server that may have been made writable without semi-sync is not replaced while it does not respond.";
     KeepsLossless, "Auto 10", "core::model::policy", "Lossless semi-sync that the user has set up is never turned off.";
     UnsyncedIsLost, "Failing over 2", "core::model::snapshot::lost_transactions", "A replica that does not sync its logs counts as having lost transactions after its host may have restarted.";

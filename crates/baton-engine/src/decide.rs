@@ -191,9 +191,9 @@ fn next(
 /// A server that a failover replaced does not become the primary again merely because the new primary is unreachable,
 /// read-only or without replicas. The new primary must replicate from it. This rule covers the server that the last
 /// failover replaced. It also covers one that an earlier failover replaced, unless that server has since caught up with
-/// the current primary's epoch.
+/// the current primary's epoch. With `DetectOnly`, another tool may promote any server that has done so.
 #[must_use]
-pub fn primary(snapshot: &Snapshot, history: &History) -> Option<ServerAddr> {
+pub fn primary(snapshot: &Snapshot, policy: &Policy, history: &History) -> Option<ServerAddr> {
     let known = snapshot.primary.clone();
     let found = Topology::of(snapshot).primary.or_else(|| known.clone());
     let (Some(new), Some(old)) = (&known, &found) else { return found };
@@ -203,7 +203,8 @@ pub fn primary(snapshot: &Snapshot, history: &History) -> Option<ServerAddr> {
     let replaced = replaced_by_newest || history.replaced(old) && !took_part_in_epoch(snapshot, old, new, newest);
     let answering = snapshot.servers.get(new).and_then(|state| state.answering());
     let follows = |seen: &Observation| seen.channels.iter().any(|channel| snapshot.source_of(channel) == Some(old));
-    let stays = replaced && !answering.is_some_and(follows) && holds(Rule::ReplacedStays);
+    let is_released = newest.zip(snapshot.last(old)).is_some_and(|(last, seen)| last.releases(seen, policy));
+    let stays = replaced && !is_released && !answering.is_some_and(follows) && holds(Rule::ReplacedStays);
     if stays { known } else { found }
 }
 
@@ -391,17 +392,17 @@ mod tests {
         let snapshot = cluster.look();
         let history = History { last: Some(last), ..History::default() };
         assert_eq!(
-            primary(&snapshot, &History::default()),
+            primary(&snapshot, &policy(), &History::default()),
             Some(addr("r1")),
             "without a history, the topology decides"
         );
-        assert_eq!(primary(&snapshot, &history), Some(addr("p")));
+        assert_eq!(primary(&snapshot, &policy(), &history), Some(addr("p")));
         // `p` restarts read-only.
         cluster.server("p").failure = None;
         cluster.server("p").observation.settings.read_only = true;
-        assert_eq!(primary(&cluster.look(), &history), Some(addr("p")));
+        assert_eq!(primary(&cluster.look(), &policy(), &history), Some(addr("p")));
         cluster.follow("p", "r1");
-        assert_eq!(primary(&cluster.look(), &history), Some(addr("r1")), "a user switched over manually");
+        assert_eq!(primary(&cluster.look(), &policy(), &history), Some(addr("r1")), "a user switched over manually");
     }
 
     /// `r1` was replaced two failovers ago, and `r2` still replicates from it.
@@ -433,7 +434,7 @@ mod tests {
                 reopened: false,
             };
             let past = vec![past("x", "p", 500), past("r1", "x", 900)];
-            primary(&cluster.look(), &History { past, last: Some(last), ..History::default() })
+            primary(&cluster.look(), &policy(), &History { past, last: Some(last), ..History::default() })
         };
         assert_eq!(found(false), Some(addr("p")));
         assert_eq!(found(true), Some(addr("r1")), "a user switched over manually");

@@ -85,7 +85,7 @@ pub fn decide_without_requests(
     (epoch, readers): (Epoch, Option<&BTreeSet<ServerAddr>>),
     mut snapshot: Snapshot,
 ) -> (Snapshot, Decision) {
-    snapshot.primary = primary(&snapshot, history);
+    snapshot.primary = primary(&snapshot, policy, history);
     let desired = Desired::new(policy.clone(), None, epoch);
     let facts = Facts {
         desired: &desired,

@@ -127,7 +127,7 @@ pub fn was_once_primary(seen: &Observation, primary: Option<&Observation>) -> bo
 /// provably were not.
 fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
     let loose = "clients may have seen the errant transactions commit: this server was writable without lossless \
-         semi-sync after it was replaced";
+         semi-sync after it was replaced, or restarted out of Baton's reach, where a clean shutdown confirms waiting commits";
     doubt_of_record(record).or(state.loose.then_some(loose))
 }
 

@@ -59,9 +59,12 @@ impl ReaderInputs<'_> {
         self.snapshot.primary.as_ref().is_some_and(|addr| self.answering(addr).is_some())
     }
 
-    /// Returns whether replicas can be expected to report their lag: the primary responds and no recovery is running.
+    /// Returns whether replicas can be expected to report their lag: no recovery is running, and the primary is alive,
+    /// even if it rejects Baton.
     fn reports_lag(&self) -> bool {
-        !self.moving && self.primary_responds()
+        let primary = self.snapshot.primary.as_ref().and_then(|addr| self.snapshot.servers.get(addr));
+        let rejects = primary.and_then(|state| state.failure.as_ref()).is_some_and(|failure| failure.kind.alive());
+        !self.moving && (self.primary_responds() || rejects)
     }
 
     /// Returns a replica and the responding servers between it and the primary. A replica reports no lag behind a
@@ -325,6 +328,17 @@ mod tests {
         }
         cluster.fail("r1", FailureKind::Refused);
         assert!(read(&mut cluster, &policy(), &["r1"]).is_empty());
+    }
+
+    #[test]
+    fn stopped_replica_leaves_while_the_primary_only_rejects_baton() {
+        for (kind, stays) in [(FailureKind::Credentials, false), (FailureKind::Silent, true)] {
+            let mut cluster = Cluster::primary_and_replicas(1);
+            cluster.look();
+            cluster.fail("p", kind);
+            lag(&mut cluster, "r1", None);
+            assert_eq!(read(&mut cluster, &policy(), &["r1"]).len(), usize::from(stays), "{kind:?}");
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::{
         membership::Membership,
         observation::{Channel, GtidMode, Observation, Receiver},
         policy::{Policy, ReadOnlyPrimary},
-        snapshot::Snapshot,
+        snapshot::{ServerState, Snapshot},
         version::Flavor,
     },
     rules::{Rule, holds},
@@ -232,7 +232,8 @@ fn proof(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Result<V
 ///
 /// It flushed each commit before it sent it to a replica, and has the data directory with which it was the last primary.
 /// No server may have been seen with one of its transactions that it lacks, as after the restore of an older snapshot.
-/// The other servers first get time to respond and to show one, unless the primary was alone.
+/// The other servers first get time to respond and to show one, unless the primary was alone. If it does not flush each
+/// commit, as MariaDB by default, all of them must show that they have received no more than it has.
 pub(crate) fn has_its_commits(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> bool {
     let Some((state, probe)) = snapshot.servers.get(primary).and_then(|it| Some((it, it.answering()?))) else {
         return false;
@@ -253,7 +254,12 @@ pub(crate) fn has_its_commits(snapshot: &Snapshot, policy: &Policy, primary: &Se
         let has_own = others.all(|other| probe.executed.contains(&other.total().of_source(uuid)));
         policy.is_instance(primary) && known && waited && has_own
     };
-    is_whole && probe.settings.durable_commits && probe.channels.is_empty()
+    let is_covered = |other: &ServerState| {
+        let fresh = other.answering().filter(|other| Some(other.began()) >= state.closed_since);
+        fresh.is_some_and(|other| probe.executed.contains(&other.total()))
+    };
+    let has_lost_none = probe.settings.durable_commits || policy.auto && snapshot.servers.values().all(is_covered);
+    is_whole && has_lost_none && probe.channels.is_empty()
 }
 
 /// Checks that the primary has all transactions of `other`, apart from errant ones that originate there.

@@ -189,14 +189,23 @@ fn healthy(snapshot: &Snapshot, from: &ServerAddr) -> Result<String, String> {
     }
 }
 
-/// Checks that no account could go on writing to the old primary. Only `super_read_only` stops administrators.
+/// Checks that no account could go on writing to the old primary. Only `super_read_only` stops administrators and
+/// their scheduled events.
 fn no_administrators(from: &ServerAddr, seen: &Observation, policy: &Policy) -> Result<(), String> {
     let (privilege, table) = match seen.identity.version.flavor {
         Flavor::MariaDb => ("READ_ONLY ADMIN", "mysql.global_priv"),
         Flavor::MySql => ("SUPER", "mysql.user"),
     };
+    let keeps_events = seen.setup.events.scheduler
+        && !seen.setup.optional_rights.is_empty()
+        && !seen.identity.version.has_super_read_only();
     let problem = match &seen.setup.administrators {
         _ if policy.failover.data_loss == Some(DataLoss::Accept) => return Ok(()),
+        Administrators::Listed(accounts) if accounts.is_empty() && keeps_events => format!(
+            "read_only would not stop scheduled events from writing to {from} after the switchover; so that Baton can \
+             disable them, grant its account {} ON *.*",
+            seen.setup.optional_rights.join(", ")
+        ),
         Administrators::Listed(accounts) if accounts.is_empty() => return Ok(()),
         Administrators::Listed(accounts) => format!(
             "read_only would not stop these accounts from writing to {from} after the switchover; run REVOKE \

@@ -41,6 +41,7 @@ use super::{
     time::Mono,
     version::Flavor,
 };
+use crate::rules::{Rule, holds};
 
 /// Minimum number of consecutive probes without a sign of life before a response counts as a return from an outage.
 const OUTAGE_PROBES: u32 = 2;
@@ -93,8 +94,8 @@ pub struct ServerState {
     /// Time since which the set of errant transactions is unchanged, or `None` if the server has not been compared with
     /// the primary.
     pub errant_since: Option<Mono>,
-    /// Whether the server was seen writable without lossless semi-sync while it was not the primary. It may then have
-    /// confirmed commits that no other server has.
+    /// Whether the server was seen writable without lossless semi-sync while it was not the primary, or may have shut
+    /// down unseen. It may then have confirmed commits that no other server has.
     pub loose: bool,
     /// Semi-sync replicas that were connected before this server's outage and may still reconnect.
     pub awaited: Awaited,
@@ -251,11 +252,22 @@ impl ServerState {
         self.refuses_connections() && self.outage() == Outage::Process && gap_ms.is_some_and(|ms| ms <= PROBE_GAP_MS)
     }
 
+    /// Checks whether a writable server went silent, and is not known to be the same process now. A clean shutdown confirms
+    /// the commits that wait for an ACK (M1).
+    fn may_have_shut_down_unseen(&self, now: &Observation) -> bool {
+        let has_restarted = |last: &Observation| !lost_transactions::is_same_process(last, now);
+        self.outage() == Outage::Host
+            && self.last.as_ref().is_some_and(|last| last.settings.writable() && has_restarted(last))
+            && holds(Rule::UnseenShutdown)
+    }
+
     fn is_closed_by_user(&self, now: &Observation, returned: bool) -> bool {
-        match &self.last {
-            None => now.channels.is_empty() && !now.setup.is_unwritten,
-            Some(last) if last.settings.writable() => !returned || lost_transactions::is_same_process(last, now),
-            Some(_) => self.closed_by_user,
+        let Some(last) = &self.last else { return now.channels.is_empty() && !now.setup.is_unwritten };
+        let has_run_since = !returned || lost_transactions::is_same_process(last, now);
+        match last.settings.writable() {
+            true => has_run_since,
+            // `offline_mode` alone prepares a shutdown, and ends with it.
+            false => self.closed_by_user && (has_run_since || last.settings.read_only),
         }
     }
 
@@ -377,7 +389,10 @@ impl Snapshot {
             self.scope.apply(addr, seen);
         }
         let (responded, first) = (probe.is_ok(), self.last(addr).is_none());
+        // The manager of an instance lets no shutdown confirm a commit.
+        let is_unguarded = self.primary.as_ref() != Some(addr) && !self.scope.instances.contains(addr);
         if let Some(server) = self.servers.get_mut(addr) {
+            server.loose |= is_unguarded && probe.as_ref().is_ok_and(|seen| server.may_have_shut_down_unseen(seen));
             server.apply(probe);
         }
         let primary_failed = !responded && self.primary.as_ref() == Some(addr);

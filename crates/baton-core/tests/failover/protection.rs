@@ -2,15 +2,24 @@
 //! without that rule.
 
 use baton_core::{
+    diagnose::analysis::analyse,
+    failover::{
+        recovery::{
+            Cause, SWITCHOVER, Switchover,
+            machine::{Event, Gate, Machine},
+        },
+        reopen::{self, Reopening},
+    },
     maintain::semi_sync::{Plan, plan},
     model::{
         action::Action,
         durability::Durability,
         id::Epoch,
         membership::Membership,
-        observation::{FailureKind, SemiSyncSource},
-        policy::{Policy, SemiSync},
+        observation::{FailureKind, SchemaGrant, SemiSyncSource},
+        policy::{Policy, ReadOnlyPrimary, SemiSync},
         protection::{Found, Protection},
+        version::Flavor,
     },
     report::readiness::assess,
     rules::Rule,
@@ -39,6 +48,9 @@ cases! {
     SetDecides: recovery_needs_the_membership_that_it_saw,
     CopiedFirst: member_counts_until_it_is_copied,
     SilentCounts: silent_member_counts_while_the_primary_may_live,
+    BootsWithAcks: member_that_may_boot_with_acks_stays,
+    SwitchoverProof: switchover_does_not_replace_a_dead_primary_without_proof,
+    UnseenShutdown: unseen_restart_may_have_confirmed_commits,
     KeepsLossless: lossless_settings_of_the_user_are_kept,
     UnsyncedIsLost: unsynced_replica_may_lose_writes_with_its_host,
     LossIsBounded: old_transactions_are_not_lost,
@@ -115,6 +127,21 @@ fn replica_that_fails_after_the_last_probe_of_the_primary_lowers_nothing() {
     cluster.look_at("r1");
     assert_eq!(records(&plan(&cluster.snapshot, &auto())), None);
     assert_eq!(records(&probe(&mut cluster, 1)), Some(false));
+}
+
+#[test]
+fn silent_replica_lowers_the_protection_of_an_idle_primary_but_not_of_one_that_gets_acks() {
+    for is_idle in [true, false] {
+        let mut cluster = cluster(1, true);
+        cluster.fail("r1", FailureKind::Silent);
+        assert_eq!(records(&probe(&mut cluster, 2)).filter(|protected| !protected), None);
+        for second in 1..=6 {
+            cluster.server("p").observation.executed = transactions(1, if is_idle { 100 } else { 100 + second });
+            cluster.advance(1000);
+            cluster.look();
+        }
+        assert_eq!(records(&probe(&mut cluster, 1)) == Some(false), is_idle);
+    }
 }
 
 #[test]
@@ -200,6 +227,114 @@ fn silent_member_counts_while_the_primary_may_live() -> bool {
         counts(&cluster, "r2")
     };
     counts_after(FailureKind::Silent) && !counts_after(FailureKind::Refused)
+}
+
+/// Otherwise it could boot behind a partition, and send ACKs to a primary that was replaced without it.
+fn member_that_may_boot_with_acks_stays() -> bool {
+    let counts_when_silent = |had_acks: bool| {
+        let mut cluster = without_r2(FailureKind::Refused, 100);
+        let protection = cluster.snapshot.ledger.written.as_mut().unwrap().protection.as_mut().unwrap();
+        protection.found.ackers.extend(had_acks.then(|| addr("r2")));
+        if let Some(planned) = probe(&mut cluster, 1).record {
+            cluster.snapshot.ledger.written = Some(planned);
+        }
+        cluster.fail("p", FailureKind::Silent);
+        probe(&mut cluster, 2);
+        assert!(!counts(&cluster, "r2"), "it blocks no failover while its host refuses connections");
+        cluster.fail("r2", FailureKind::Silent);
+        probe(&mut cluster, 2);
+        counts(&cluster, "r2")
+    };
+    counts_when_silent(true) && !counts_when_silent(false)
+}
+
+fn switchover_does_not_replace_a_dead_primary_without_proof() -> bool {
+    let goes_on = |protected| {
+        let snapshot = cluster(2, protected).look();
+        let cause = Cause { analysis: SWITCHOVER.to_owned(), server: addr("p"), reason: String::new() };
+        let mut machine = Machine::new(&snapshot, &auto(), cause, Epoch(1), "a", snapshot.at);
+        let (name, uid, requested_by) = Default::default();
+        let switchover = Switchover { name, uid, max_block_ms: 1000, requested_by };
+        (machine.record_mut().candidate, machine.record_mut().switchover) = (Some(addr("r1")), Some(switchover));
+        let gate = Gate { now: snapshot.at, leader_until: snapshot.at.plus_ms(3000) };
+        machine.step(gate, Event::Start);
+        machine.note_primary_dead();
+        machine.step(gate, Event::Begun(Ok(())));
+        !machine.record().message.contains("may have confirmed commits")
+    };
+    goes_on(true) && !goes_on(false)
+}
+
+/// A clean shutdown confirms the commits that wait (M1). The manager of an instance prevents that.
+fn unseen_restart_may_have_confirmed_commits() -> bool {
+    let is_doubted = |kind, is_instance: bool| {
+        let mut cluster = cluster(2, true);
+        cluster.snapshot.scope.instances.extend(is_instance.then(|| addr("p")));
+        cluster.fail("p", kind);
+        probe(&mut cluster, 5);
+        cluster.snapshot.follow(Some(addr("r1")));
+        let old = cluster.server("p");
+        (old.failure, old.observation.settings.read_only) = (None, true);
+        cluster.look_at("p");
+        cluster.snapshot.servers[&addr("p")].loose
+    };
+    is_doubted(FailureKind::Silent, false)
+        && !is_doubted(FailureKind::Silent, true)
+        && !is_doubted(FailureKind::Refused, false)
+}
+
+#[test]
+fn replicas_that_cannot_send_acks_leave_room_for_one_that_can() {
+    let mut cluster = Cluster::primary_and_replicas(3);
+    cluster.semi_sync(1);
+    for name in ["r1", "r2", "r3"] {
+        let replica = &mut cluster.server(name).observation.semi_sync;
+        (replica.replica_enabled, replica.replica_active) = (Some(false), false);
+    }
+    let r1 = &mut cluster.server("r1").observation;
+    (r1.semi_sync.replica_enabled, r1.setup.missing_schemas) = (None, [SchemaGrant::Plugins].into());
+    cluster.server("r2").observation.setup.restart_risk = Some("the channel stores no password".to_owned());
+    assert!(probe(&mut cluster, 2).record.unwrap().ackers.contains(&addr("r3")));
+}
+
+/// Restarts the primary of a pair read-only, after `prepare` and before `change`. Checks whether Baton makes it writable.
+fn reopens(prepare: fn(&mut Cluster), change: fn(&mut Cluster)) -> bool {
+    let mut policy = auto();
+    policy.failover.read_only = ReadOnlyPrimary::AfterRestart;
+    let mut cluster = cluster(1, false);
+    prepare(&mut cluster);
+    cluster.look();
+    cluster.fail("p", FailureKind::Refused);
+    probe(&mut cluster, 2);
+    let primary = cluster.server("p");
+    let settings = &mut primary.observation.settings;
+    (primary.failure, settings.offline_mode, settings.read_only, settings.super_read_only) = (None, false, true, true);
+    change(&mut cluster);
+    for _ in 0..5 {
+        cluster.advance(1000);
+        cluster.look();
+    }
+    let found = reopen::find(&cluster.snapshot, &policy, &analyse(&cluster.snapshot, &policy), &[], false);
+    matches!(found, Some(Reopening::Due(_)))
+}
+
+#[test]
+fn primary_is_reopened_after_a_shutdown_behind_offline_mode_but_not_after_read_only() {
+    assert!(reopens(|cluster| cluster.server("p").observation.settings.offline_mode = true, |_| {}));
+    assert!(!reopens(|cluster| cluster.server("p").observation.settings.read_only = true, |_| {}));
+}
+
+#[test]
+fn unsynced_mariadb_is_reopened_once_all_replicas_show_that_it_has_lost_nothing() {
+    let mariadb = |cluster: &mut Cluster| {
+        for name in ["p", "r1"] {
+            let seen = &mut cluster.server(name).observation;
+            (seen.identity.version.flavor, seen.settings.durable_commits) = (Flavor::MariaDb, false);
+        }
+    };
+    assert!(reopens(mariadb, |_| {}));
+    assert!(!reopens(mariadb, |cluster| cluster.fail("r1", FailureKind::Refused)));
+    assert!(!reopens(mariadb, |cluster| cluster.server("r1").observation.channels[0].received = transactions(1, 110)));
 }
 
 fn lossless_settings_of_the_user_are_kept() -> bool {

@@ -335,3 +335,17 @@ proptest! {
         }
     }
 }
+
+/// Whether a failover may lose commits is for the failover to decide.
+#[test]
+fn switchover_of_a_primary_that_dies_first_goes_on_only_with_lossless_semi_sync() {
+    for (wait_count, phase) in [(0, Phase::Failed), (1, Phase::Succeeded)] {
+        let mut world = world(vec![Server::replica(1, 10, 10), Server::replica(2, 10, 10)], wait_count);
+        let mut machine = machine(&world, 1);
+        world.servers.get_mut(&addr(0)).unwrap().alive = false;
+        machine.note_primary_dead();
+        assert!(world.run(&mut machine, 4000, |_| 0), "{:?}\n{}", machine.record(), world.log.join("\n"));
+        assert_eq!(machine.record().phase, phase, "{:?}", machine.record());
+        assert_eq!(world.servers[&addr(1)].writable(), phase == Phase::Succeeded);
+    }
+}

@@ -243,7 +243,7 @@ impl<W: ClusterPorts> Cluster<W> {
         self.confirm_cause();
         let Some(runner) = self.recovery.runner_mut() else {
             let head = self.desired.policy.head().cloned();
-            self.snapshot.follow(head.or_else(|| decide::primary(&self.snapshot, &self.history)));
+            self.snapshot.follow(head.or_else(|| decide::primary(&self.snapshot, &self.desired.policy, &self.history)));
             return self.snapshot.excuse_new_servers();
         };
         runner.admit_late_replicas(&self.snapshot);

@@ -105,7 +105,7 @@ impl Machine {
                 }
                 let outage = match &member.error {
                     None => Outage::None,
-                    Some(error) if error.server_down => Outage::Process,
+                    Some(error) if error.server_down && !member.was_silent => Outage::Process,
                     Some(_) => Outage::Host,
                 };
                 let displaced = displaced(member, probe, self.record.server_uuids.get(server));
@@ -113,8 +113,7 @@ impl Machine {
                     LostTransactions::fold(member.forgot.take(), member.probe.as_ref(), probe, outage).or(displaced);
                 let apply_rate = ApplyRate::after(member.probe.as_ref(), probe);
                 member.probe = Some(Observation { apply_rate, ..(**probe).clone() });
-                member.error = None;
-                member.failures = 0;
+                (member.error, member.failures, member.was_silent) = (None, 0, false);
 
                 member.on_action_succeeded(action, probe, new_primary.as_ref());
             }
@@ -123,6 +122,7 @@ impl Machine {
                     (error.found_no_process(), error.contact() == Some(FailureKind::Saturated));
                 let transient = error.is_transient(action);
                 member.error = Some(LastError { message: error.to_string(), server_down, server_full, transient });
+                member.was_silent |= error.contact() == Some(FailureKind::Silent) && member.failures > 0;
                 member.responded |= error.contact().is_none_or(FailureKind::alive);
                 member.link.exemption.abandon_check();
                 member.failures = member.failures.saturating_add(1);

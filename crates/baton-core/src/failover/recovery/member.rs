@@ -29,6 +29,9 @@ pub(super) struct Member {
     pub(super) error: Option<LastError>,
     /// Number of consecutive failed actions on the replica.
     pub(super) failures: u32,
+    /// One of those actions, after the first, got no response, so the host may have restarted. The first may have met
+    /// the connection that a dying process closed.
+    pub(super) was_silent: bool,
     /// Semi-sync replicas of this replica.
     pub(super) downstream: BTreeSet<ServerAddr>,
     /// Set if the replica may have lost transactions that it once had.

@@ -16,6 +16,7 @@ use crate::{
         durability::source_side_on,
         id::ServerAddr,
         observation::Observation,
+        policy::{Mode, Policy},
         snapshot::{ServerState, Snapshot},
         version::Flavor,
     },
@@ -31,6 +32,19 @@ impl Recovery {
         let newer = |set| probe.executed.subtract(set).subtract(&own);
         probe.identity.version.flavor == Flavor::MySql
             && self.promoted_set.as_ref().is_some_and(|set| newer(set).is_empty())
+    }
+
+    /// Checks whether Baton leaves a server to the user or to another tool: the mode is `DetectOnly`, and the server has
+    /// replicated from the new primary, so that this recovery is complete there.
+    #[must_use]
+    pub fn releases(&self, probe: &Observation, policy: &Policy) -> bool {
+        let uuid = self.uuids().find(|(addr, _)| self.new_primary.as_ref() == Some(*addr));
+        let Some(((_, uuid), set)) = uuid.zip(self.promoted_set.as_ref()) else { return false };
+        let newer = || match probe.identity.version.flavor {
+            Flavor::MySql => probe.executed.subtract(set),
+            Flavor::MariaDb => probe.written.beyond(set),
+        };
+        policy.failover.mode == Mode::DetectOnly && !newer().of_source(uuid).is_empty()
     }
 }
 

@@ -354,6 +354,11 @@ impl Machine {
         if self.old.down && !forced.dead {
             return Some(format!("primary {old} is down, or another server has its address"));
         }
+        let is_blocked = forced.after.is_some() || self.old.fenced || self.record.timings.fenced.is_some();
+        let may_lose = !is_blocked && !self.durability.lossless && holds(Rule::SwitchoverProof);
+        if forced.dead && may_lose && !self.accepts_loss() {
+            return Some(format!("primary {old} has failed, and may have confirmed commits that no replica has"));
+        }
         if let Some(error) = forced.error.as_ref().filter(|_| forced.old_may_accept_writes()) {
             return Some(error.clone());
         }

@@ -53,6 +53,11 @@ pub(super) fn after_failover(
     let acks = || policy.semi_sync.map(|_| in_persisted_membership(snapshot, primary_addr, addr));
     let handling = if record.cause.is_switchover() { OldPrimary::Rejoin } else { policy.failover.old_primary };
     let leave = handling == OldPrimary::Leave;
+    // The last steps of a rejoin come after replication has started.
+    let is_rejoining = seen.settings.closed() && (seen.settings.offline_mode || waits(seen));
+    if record.releases(seen, policy) && !(is_rejoining && seen.channels.iter().any(follows)) {
+        return None;
+    }
     let unsettled = !seen.settings.closed() || !seen.channels.iter().any(follows) && waits(seen);
     if holds(Rule::FenceOld) && !leave && unsettled && was_primary(snapshot, record, addr, seen, primary) {
         return match awaits_kill(snapshot, policy, record, (addr, seen)) {
@@ -236,6 +241,7 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
     let open = |addr: &&ServerAddr| {
         let seen = snapshot.servers.get(*addr).and_then(|state| state.answering());
         let exempt = is_spared(snapshot, policy, addr) || snapshot.primary.as_ref() == Some(*addr);
+        let seen = seen.filter(|seen| !record.releases(seen, policy));
         let lost = |seen: &Observation| !seen.channels.is_empty() || record.missed_by(seen);
         !exempt && seen.is_some_and(|seen| !seen.settings.closed() && lost(seen)) && holds(Rule::FenceOld)
     };

@@ -6,15 +6,38 @@ use crate::model::{
     id::ServerAddr,
     observation::{Observation, Receiver},
     policy::Policy,
-    snapshot::Snapshot,
+    snapshot::{ServerState, Snapshot},
 };
 
 /// Lower bound for `replica_net_timeout`, in seconds. Replacing a failed leader takes its Lease duration plus one retry
 /// (3.4 s). A receiver's timeout runs from the last heartbeat, which may be half a second older.
 const LEADER_LOST_S: u64 = 5;
 
+/// Time after its last sign of the source for which a receiver that does not run may be restarting, in milliseconds.
+const RESTART_MS: u64 = 3000;
+
 /// Returns an action that corrects the server's replication settings, if they differ from the spec.
+///
+/// The action restarts the receiver, so the replicas that commits wait for take turns.
 pub(super) fn settings(
+    snapshot: &Snapshot,
+    policy: &Policy,
+    addr: &ServerAddr,
+    seen: &Observation,
+    primary: &ServerAddr,
+) -> Option<PlannedAction> {
+    let planned = correction(snapshot, policy, addr, seen, primary)?;
+    let waits = snapshot.last(primary).and_then(|it| it.semi_sync.source.as_ref()).is_some_and(|it| it.enabled);
+    let has_its_turn = |(other, state): (&ServerAddr, &ServerState)| {
+        let Some(seen) = state.answering().filter(|seen| seen.semi_sync.acknowledges()) else { return false };
+        let is_restarting = seen.channels.iter().any(|channel| channel.receiver != Receiver::Running)
+            && state.silence_ms().is_some_and(|ms| ms < RESTART_MS);
+        is_restarting || correction(snapshot, policy, other, seen, primary).is_some()
+    };
+    (!(waits && seen.semi_sync.replica_active && snapshot.servers.range(..addr).any(has_its_turn))).then_some(planned)
+}
+
+fn correction(
     snapshot: &Snapshot,
     policy: &Policy,
     addr: &ServerAddr,
@@ -67,5 +90,25 @@ mod tests {
             let lost_ms = Timing::FAST.lease_ms() + Timing::FAST.retry_ms() + heartbeat_ms;
             assert!(net_timeout_s(heartbeat_ms) * 1000 > lost_ms, "{tier:?}");
         }
+    }
+
+    #[test]
+    fn semi_sync_replicas_restart_their_receivers_in_turns() {
+        use crate::testing::snapshot::{Cluster, addr, policy};
+
+        let (mut cluster, mut policy) = (Cluster::primary_and_replicas(2), policy());
+        (policy.detection.enforce, policy.detection.heartbeat_ms) = (true, 123);
+        let due = |cluster: &mut Cluster| {
+            let snapshot = cluster.look();
+            let is_due = |it: ServerAddr| settings(&snapshot, &policy, &it, snapshot.last(&it).unwrap(), &addr("p"));
+            ["r1", "r2"].map(|name| is_due(addr(name)).is_some())
+        };
+        assert_eq!(due(&mut cluster), [true, true]);
+        cluster.semi_sync(1);
+        assert_eq!(due(&mut cluster), [true, false]);
+        cluster.server("r1").observation.channels[0].receiver = Receiver::Stopped;
+        assert_eq!(due(&mut cluster), [false, false]);
+        cluster.advance(RESTART_MS);
+        assert_eq!(due(&mut cluster), [false, true]);
     }
 }

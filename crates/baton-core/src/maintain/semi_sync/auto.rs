@@ -21,6 +21,8 @@ use crate::{
 const SILENT_MS: u64 = 1000;
 /// The same if a member receives. It may be catching up, or need a reconnect or an empty commit to send its ACKs.
 const RECEIVING_MS: u64 = 5000;
+/// Time for which the members must be silent, and the primary idle, before semi-sync is turned off, in milliseconds.
+const IDLE_MS: u64 = 5000;
 /// Time for which a member must be silent before its connection to the primary is killed, in milliseconds.
 const DISCONNECT_MS: u64 = 1000;
 /// Pause between probes while commits wait, and while the protection is being raised, in milliseconds.
@@ -114,18 +116,27 @@ fn lacks_acks(cx: &Context<'_>, source: &SemiSyncSource, wanted: &BTreeSet<Serve
     };
     let receives = replicas().any(|(_, state)| state.answering().is_some_and(|seen| cx.receives(seen)));
     let limit_ms = if receives { RECEIVING_MS } else { SILENT_MS };
-    replicas().all(is_out) && (source.clients == 0 || source.waiting > 0) || cx.stuck_ms() >= limit_ms
+    // No commit shows whether a silent replica still sends ACKs. The next one could be a `GRANT`, whose wait blocks all
+    // logins (M13).
+    let is_silent = |state: &ServerState| state.mute_since.is_some_and(|at| cx.seen.began().since_ms(at) >= IDLE_MS);
+    let is_idle = cx.snapshot.servers.get(cx.primary).is_some_and(|it| it.checkpoints.idle_ms(cx.seen) >= IDLE_MS);
+    replicas().all(is_out) && (source.clients == 0 || source.waiting > 0)
+        || is_idle && replicas().any(|(_, it)| is_silent(it)) && replicas().all(|it| is_silent(it.1) || is_out(it))
+        || cx.stuck_ms() >= limit_ms
 }
 
 /// Checks whether a member may leave: it sends no more ACKs, and a selected replica has its transactions.
 ///
-/// MySQL takes an ACK from any replica, so a silent member leaves only if a user has put it under maintenance.
+/// MySQL takes an ACK from any replica, so a silent member leaves only if a user has put it under maintenance. The same
+/// applies to one that is down and may boot with semi-sync on, because it had that before Baton's first change.
 pub(super) fn may_leave(cx: &Context<'_>, addr: &ServerAddr, wanted: &BTreeSet<ServerAddr>) -> bool {
     let Some(state) = cx.snapshot.servers.get(addr) else { return true };
     let sends_no_acks = match state.reach() {
         Reach::Answering(seen) => !seen.semi_sync.acknowledges() || cx.has_left(state),
         Reach::Failing(_) => {
-            state.refuses_connections() || cx.policy.maintenance.contains(addr) || !holds(Rule::SilentCounts)
+            let may_boot_with_acks = cx.snapshot.protection().is_some_and(|it| it.found.ackers.contains(addr));
+            let is_gone = state.refuses_connections() && !(may_boot_with_acks && holds(Rule::BootsWithAcks));
+            is_gone || cx.policy.maintenance.contains(addr) || !holds(Rule::SilentCounts)
         }
         Reach::Unknown => false,
     };

@@ -7,7 +7,7 @@ use crate::{
     failover::candidate,
     model::{
         id::ServerAddr,
-        observation::{GtidMode, Observation},
+        observation::{GtidMode, Observation, SchemaGrant},
         policy::{Policy, PromotionRule, SemiSync, ServerFacts},
         snapshot::{ServerState, Snapshot},
     },
@@ -202,9 +202,9 @@ struct Eligible<'a> {
     zone: Option<String>,
 }
 
-/// Sort key, best first: priority (inverted), promotion rule, the primary's region, a relay log that survives a restart,
-/// already a semi-sync replica, address.
-type Rank<'a> = (u32, PromotionRule, bool, bool, bool, &'a ServerAddr);
+/// Sort key, best first: able to send ACKs, priority (inverted), promotion rule, the primary's region, a relay log that
+/// survives a restart, already a semi-sync replica, address.
+type Rank<'a> = (bool, u32, PromotionRule, bool, bool, bool, &'a ServerAddr);
 
 fn rank<'a>(
     (addr, seen): (&'a ServerAddr, &Observation),
@@ -214,7 +214,15 @@ fn rank<'a>(
 ) -> Rank<'a> {
     let priority = u32::MAX - seen.facts.semi_sync_priority.unwrap_or(PRIORITY);
     let rule = candidate::rule_of(addr, seen, policy);
-    (priority, rule, is_distant, seen.settings.relay_log_recovery, !kept.contains(addr), addr)
+    (cannot_begin(seen), priority, rule, is_distant, seen.settings.relay_log_recovery, !kept.contains(addr), addr)
+}
+
+/// Checks whether a replica sends no ACKs, and Baton cannot load its plugin or restart its receiver.
+fn cannot_begin(seen: &Observation) -> bool {
+    let may_load = !seen.setup.missing_schemas.contains(&SchemaGrant::Plugins);
+    let has_plugin =
+        seen.semi_sync.replica_enabled.is_some() || may_load && seen.identity.version.installs_plugins_safely();
+    !seen.semi_sync.replica_active && (!has_plugin || seen.setup.restart_risk.is_some())
 }
 
 /// Sorts the replicas round-robin by zone, with the primary's zone last. Greedy selection in this order then yields the

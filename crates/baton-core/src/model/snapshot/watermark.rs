@@ -70,6 +70,11 @@ impl Checkpoints {
         self.0.front().map(|(_, set)| set)
     }
 
+    /// Returns the time for which the server has committed nothing before the probe `seen`, in milliseconds.
+    pub(crate) fn idle_ms(&self, seen: &Observation) -> u64 {
+        self.0.back().filter(|(_, set)| *set == seen.executed).map_or(0, |(at, _)| seen.at.since_ms(*at))
+    }
+
     /// Returns the newest set that the server had while it was writable.
     #[must_use]
     pub fn newest(&self) -> Option<&GtidSet> {

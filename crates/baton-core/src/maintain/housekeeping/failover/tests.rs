@@ -8,7 +8,7 @@ use crate::{
         gtid::GtidSet,
         id::Epoch,
         observation::{FailureKind, Observation, Receiver, SemiSyncSource},
-        policy::{InstanceRole, OldPrimary, Policy},
+        policy::{InstanceRole, Mode, OldPrimary, Policy},
         snapshot::ServerState,
         time::Mono,
     },
@@ -452,4 +452,34 @@ fn returning_instance_only_goes_offline_while_it_can_be_rewound() {
     for (index, change) in fenced.into_iter().enumerate() {
         assert_eq!(action(change), ["Fence"], "case {index}");
     }
+}
+
+/// Another tool may promote that server, and a DBA may change it like any other.
+#[test]
+fn detect_only_fences_a_former_primary_only_until_it_has_replicated() {
+    let mut cluster = Cluster::default();
+    cluster.add("p");
+    cluster.add("r1");
+    let cause = Cause { analysis: "DeadPrimary".to_owned(), server: addr("p"), reason: String::new() };
+    let mut record = Machine::new(&cluster.look(), &policy(), cause, Epoch(7), "a", Mono(0)).record().clone();
+    (record.phase, record.new_primary) = (Phase::Succeeded, Some(addr("r1")));
+    record.promoted_set = Some(cluster.server("r1").observation.executed.clone());
+    cluster.snapshot.primary = Some(addr("r1"));
+    let mut off = policy();
+    off.failover.mode = Mode::DetectOnly;
+    let actions = |cluster: &mut Cluster, policy: &Policy| {
+        Vec::from_iter(due(&cluster.look(), policy, Some(&record)).iter().map(|planned| planned.action.name()))
+    };
+    assert_eq!(actions(&mut cluster, &off), ["Fence"]);
+    let written = transactions(cluster.number("r1"), 200);
+    cluster.server("p").observation.executed = written;
+    assert_eq!((actions(&mut cluster, &off), actions(&mut cluster, &policy())), (vec![], vec!["Fence"]));
+    cluster.follow("p", "r1");
+    let settings = &mut cluster.server("p").observation.settings;
+    (settings.read_only, settings.super_read_only, settings.offline_mode) = (true, true, true);
+    assert_eq!(actions(&mut cluster, &off), ["SetReadOnly"], "the rejoin is completed");
+    let settings = &mut cluster.server("p").observation.settings;
+    (settings.read_only, settings.super_read_only, settings.offline_mode) = (false, false, false);
+    cluster.fail("r1", FailureKind::Refused);
+    assert_eq!((actions(&mut cluster, &off), actions(&mut cluster, &policy())), (vec![], vec!["Fence"]));
 }
