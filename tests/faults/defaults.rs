@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use baton::testing::{series::Series, servers::Account};
 use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
@@ -25,6 +25,7 @@ pub fn scenarios() -> Vec<Scenario> {
     let pair = || Setup { replicas: 1, ..Setup::untouched() };
     let cut = "the primary is cut off together with its clients: it confirms nothing";
     let xa = "an XA transaction is open or prepared: the switchover fails until it ends";
+    let grant = "the last replica hangs, and a GRANT waits for it";
     let as_found = || Setup { spec: json!({ "durability": { "mode": "AsFound" } }), ..Setup::untouched() };
     vec![
         scenario("D01", 90, cut, |name| cut_off(name, Setup::untouched())),
@@ -46,6 +47,7 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario("D04", 120, "the spec forgets the old primary: it is fenced", |name| unlisted(name, false)),
         scenario("D04-maintenance", 120, "it is under maintenance: it is fenced", |name| unlisted(name, true)),
         scenario("D05", 90, "an account bypasses read_only on MariaDB: the switchover is refused", administrator),
+        scenario("D05-event", 90, "so does a scheduled event: it is refused until Baton may disable that", event),
         scenario("D05-xa", 90, xa, |name| open_xa(name, Setup::untouched(), true)),
         scenario("D05-xa-5.7", 90, xa, move |name| open_xa(name, of(Series::Mysql57, 2), false)),
         scenario("D05-xa-mariadb", 90, xa, move |name| open_xa(name, of(Series::MariaDb1011, 2), false)),
@@ -63,7 +65,10 @@ pub fn scenarios() -> Vec<Scenario> {
         scenario("D07-mariadb", 90, "like D07, MariaDB 10.11", move |name| {
             last_replica(name, of(Series::MariaDb1011, 1), false)
         }),
-        scenario("D07-grant", 90, "the last replica hangs, and a GRANT waits for it", waiting_grant),
+        scenario("D07-grant", 90, grant, move |name| waiting_grant(name, pair())),
+        scenario("D07-grant-8.0", 90, grant, move |name| waiting_grant(name, of(Series::Mysql80, 1))),
+        scenario("D07-grant-5.7", 90, grant, move |name| waiting_grant(name, of(Series::Mysql57, 1))),
+        scenario("D07-grant-mariadb", 90, grant, move |name| waiting_grant(name, of(Series::MariaDb1011, 1))),
         scenario("D08", 120, "the primary dies while it is alone: only it may come back", move |name| {
             dies_alone(name, pair())
         }),
@@ -104,6 +109,16 @@ impl Testbed {
         self.mark_fault("kill");
         self.server_mut(0).crash()?;
         self.failed_over(0, TIMEOUT).await
+    }
+
+    /// Keeps the test's own account from failing the checks of a switchover on MariaDB.
+    async fn revoke_own_bypass(&self) -> anyhow::Result<()> {
+        if self.setup.series == Series::MariaDb1011 {
+            self.sql(0, &["REVOKE READ_ONLY ADMIN ON *.* FROM baton"]).await?;
+            // Baton reads the accounts every three seconds.
+            sleep(2 * STUCK).await;
+        }
+        Ok(())
     }
 
     fn maintenance(&self, index: usize) -> Value {
@@ -152,17 +167,14 @@ async fn stopped_replica(name: String, setup: Setup) -> anyhow::Result<Report> {
 async fn lacks_grant(name: String) -> anyhow::Result<Report> {
     let bed = Testbed::new(&name, Setup::untouched()).await?;
     bed.kubernetes.remove_cluster(SHOP).await?;
-    bed.sql(0, &["CREATE USER dba IDENTIFIED BY 'dba'", "GRANT ALL ON *.* TO dba WITH GRANT OPTION"]).await?;
-    bed.sql(0, &["REVOKE PERSIST_RO_VARIABLES_ADMIN ON *.* FROM baton"]).await?;
+    bed.sql(0, &["REVOKE PERSIST_RO_VARIABLES_ADMIN ON *.* FROM least"]).await?;
     bed.change(&json!({})).await?;
     let names_it = async |bed: &Testbed| Ok(bed.condition("Durable").await?.1 == "OpenAtStart");
     bed.until("Durable to name the cause", TIMEOUT, names_it).await?;
     sleep(2 * STUCK).await;
     let (status, _, message) = bed.condition("FailoverReady").await?;
     ensure!(status == "False" && message.contains("GRANT PERSIST_RO_VARIABLES_ADMIN"), "{status}: {message}");
-    let addr = bed.server(0).addr();
-    let url = format!("mysql://dba:dba@{addr}?prefer_socket=false");
-    mysql_async::Conn::from_url(url).await?.query_drop("GRANT PERSIST_RO_VARIABLES_ADMIN ON *.* TO baton").await?;
+    bed.sql(0, &["GRANT PERSIST_RO_VARIABLES_ADMIN ON *.* TO least"]).await?;
     bed.ready().await?;
     restart_without_option(bed).await
 }
@@ -211,8 +223,33 @@ async fn administrator(name: String) -> anyhow::Result<Report> {
     bed.verify(Expect { failovers: NONE, ..Expect::default() }).await
 }
 
+async fn event(name: String) -> anyhow::Result<Report> {
+    let mut setup = Setup { series: Series::MariaDb1011, ..Setup::untouched() };
+    setup.more.push("--event-scheduler=ON");
+    let mut bed = Testbed::new(&name, setup).await?;
+    let tick = "CREATE DEFINER = root@localhost EVENT app.tick ON SCHEDULE EVERY 1 SECOND \
+                DO INSERT INTO app.ticks VALUES (UUID())";
+    bed.sql(0, &["CREATE TABLE app.ticks (id CHAR(36) PRIMARY KEY)", tick]).await?;
+    bed.revoke_own_bypass().await?;
+    bed.mark_fault("switchover");
+    bed.switch_over("drill", 2).await?;
+    let status = bed.switchover_finished("drill").await?;
+    ended(&status, "Refused")?;
+    ensure!(status["message"].to_string().contains("EVENT, SET USER, BINLOG ADMIN"), "no grant is named: {status}");
+    bed.sql(0, &["GRANT EVENT, SET USER, BINLOG ADMIN ON *.* TO least"]).await?;
+    bed.until("the grant to be seen", TIMEOUT, async |bed| Ok(!bed.shows("MissingRights").await?)).await?;
+    sleep(2 * STUCK).await;
+    bed.switch_over("again", 2).await?;
+    ended(&bed.switchover_finished("again").await?, "Succeeded")?;
+    sleep(STUCK).await;
+    bed.sql(2, &["DROP EVENT app.tick"]).await?;
+    ensure!(bed.status().await?["quarantined"].is_null(), "the event wrote to the old primary; {}", bed.logs());
+    bed.verify(withheld()).await
+}
+
 async fn open_xa(name: String, setup: Setup, is_prepared: bool) -> anyhow::Result<Report> {
     let mut bed = Testbed::new(&name, setup).await?;
+    bed.revoke_own_bypass().await?;
     let mut session = bed.server(0).connect(Account::App).await?;
     let prepare = "CREATE TABLE app.xa (id INT PRIMARY KEY); XA START 'a'; INSERT INTO app.xa VALUES (1); XA END 'a'";
     for statement in prepare.split("; ").chain(is_prepared.then_some("XA PREPARE 'a'")) {
@@ -278,11 +315,11 @@ async fn last_replica(name: String, setup: Setup, hangs: bool) -> anyhow::Result
     Ok(report.with_note(format!("protected again after {raised_ms} ms")))
 }
 
-async fn waiting_grant(name: String) -> anyhow::Result<Report> {
-    let mut bed = Testbed::new(&name, Setup { replicas: 1, ..Setup::untouched() }).await?;
+async fn waiting_grant(name: String, setup: Setup) -> anyhow::Result<Report> {
+    let mut bed = Testbed::new(&name, setup).await?;
     bed.mark_fault("replica");
     bed.server_mut(1).freeze()?;
-    bed.sql(0, &["GRANT SELECT ON app.* TO 'repl'@'%'"]).await?;
+    bed.sql(0, &["GRANT SELECT ON app.* TO 'repl'@'%'"]).await.with_context(|| bed.logs())?;
     bed.assert_writable().await?;
     bed.server_mut(1).thaw()?;
     bed.verify(Expect { failovers: NONE, ..Expect::default() }).await

@@ -13,6 +13,8 @@ mod clocks;
 mod crashes;
 mod defaults;
 mod disks;
+#[path = "../support/account.rs"]
+mod documented;
 mod explained;
 mod forced;
 mod invariants;

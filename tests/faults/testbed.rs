@@ -39,7 +39,8 @@ pub struct Setup {
     pub replicas: u32,
     /// Number of required ACKs for lossless semi-sync, or `None` for asynchronous replication.
     pub acks: Option<u32>,
-    /// Whether detection is fast, and Baton uses semi-sync as it finds it. Otherwise MySQL and Baton have their defaults.
+    /// Whether detection is fast, and Baton uses semi-sync as it finds it. Otherwise MySQL and Baton have their defaults,
+    /// and Baton has the account of the manual.
     pub tuned: bool,
     /// Whether the operators begin as the last release.
     pub released: bool,
@@ -118,6 +119,22 @@ impl Setup {
     }
 }
 
+/// Gives the operators an account with only the grants of the manual.
+async fn use_documented_account(kubernetes: &Kubernetes, topology: &Topology, series: Series) -> anyhow::Result<()> {
+    for statement in super::documented::statements(series) {
+        topology.servers[0].query(&statement).await?;
+    }
+    for replica in &topology.servers[1..] {
+        topology.caught_up(replica, &topology.servers[0]).await?;
+    }
+    let data = json!({ "username": "least", "password": "least",
+        "replication-username": "repl", "replication-password": "repl" });
+    let secret =
+        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "accounts" }, "stringData": data });
+    kubernetes.apply("Secret", secret).await?;
+    Ok(())
+}
+
 /// The running servers, operators and writers of a scenario.
 pub struct Testbed {
     // Fields are dropped in declaration order, which is the required shutdown order.
@@ -152,6 +169,9 @@ impl Testbed {
         let folder = Folder::new()?;
         let options = setup.options();
         let mut topology = Topology::start(&options).await?;
+        if !setup.tuned {
+            use_documented_account(&kubernetes, &topology, setup.series).await?;
+        }
         let mut pods = Vec::new();
         let mut outside = Ipv4Addr::UNSPECIFIED;
         for number in 0..2 {

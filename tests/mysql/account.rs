@@ -24,7 +24,7 @@ use baton::{
 use secrecy::ExposeSecret;
 
 use super::{
-    grants::statements,
+    documented::statements,
     probes::{Watched, pace},
     setup::{account, options},
 };

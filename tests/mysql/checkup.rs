@@ -21,7 +21,7 @@ use baton::{
 use mysql_async::prelude::Queryable;
 
 use super::{
-    grants::statements,
+    documented::statements,
     setup::{account, clock, options},
 };
 

@@ -320,7 +320,7 @@ async fn fence_does_not_hide_that_a_user_turned_semi_sync_off() {
 #[tokio::test]
 async fn missing_clone_privileges_are_reported_as_grant_statements() {
     let mut topology = diverged_and_restarted(&[]).await;
-    for statement in super::grants::statements(Series::Mysql97) {
+    for statement in super::documented::statements(Series::Mysql97) {
         topology.servers[1].query(&statement).await.unwrap();
     }
     topology.caught_up(&topology.servers[2], &topology.servers[1]).await.unwrap();
@@ -328,7 +328,7 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
         let all = ["SET SESSION sql_log_bin = OFF", "SET GLOBAL super_read_only = OFF"].iter().chain(texts);
         all.chain(&["SET GLOBAL super_read_only = ON"]).copied().collect::<Vec<_>>().join("; ")
     };
-    let created = super::grants::statements(Series::Mysql97);
+    let created = super::documented::statements(Series::Mysql97);
     let created: Vec<_> = created.iter().map(String::as_str).collect();
     topology.servers[0].query(&on_old(&created)).await.unwrap();
     topology.servers[0].crash().unwrap();
@@ -352,7 +352,7 @@ async fn missing_clone_privileges_are_reported_as_grant_statements() {
     let result = planned(&topology, "least").await;
     let Err(Refusal::Unfit(reason)) = result else { panic!("{result:?}") };
     assert!(reason.contains("run GRANT BACKUP_ADMIN ON *.* TO 'least'@'%' on the primary"), "{reason}");
-    let documented = super::grants::block("-- rebuild");
+    let documented = super::documented::block("-- rebuild");
     for statement in &documented {
         topology.servers[1].query(statement).await.unwrap();
     }

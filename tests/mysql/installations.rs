@@ -17,7 +17,7 @@ use baton::{
 };
 
 use super::{
-    grants::{block, statements},
+    documented::{block, statements},
     setup::{Acts, account, options},
 };
 

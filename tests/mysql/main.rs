@@ -13,6 +13,8 @@ mod cluster_task;
 mod contract;
 mod deadlines;
 mod discovery;
+#[path = "../support/account.rs"]
+mod documented;
 mod epochs;
 mod export;
 mod export_s3;

@@ -16,7 +16,7 @@ use baton::{
 };
 
 use super::{
-    grants,
+    documented,
     setup::{Acts, account, options},
 };
 
@@ -29,7 +29,7 @@ fn write_epoch(wait_ms: u64) -> Action {
 /// Starts a primary with two stopped replicas, and an executor with the documented account.
 async fn stopped_replicas(servers: Options) -> (Topology, Acts, [ServerAddr; 3]) {
     let topology = Topology::start(&servers).await.unwrap();
-    for statement in grants::statements(servers.series) {
+    for statement in documented::statements(servers.series) {
         topology.servers[0].query(&statement).await.unwrap();
     }
     let acts = Acts::new(Reach { operator: account("least"), ..options() });

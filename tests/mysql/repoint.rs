@@ -190,7 +190,7 @@ async fn partially_received_transaction_is_discarded(series: Series) {
     let addrs = topology.addresses();
     let acts = Acts::new(Reach { operator: account("least"), ..options() });
     let primary = &topology.servers[0];
-    for statement in super::grants::statements(series) {
+    for statement in super::documented::statements(series) {
         primary.query(&statement).await.unwrap();
     }
     primary

@@ -232,7 +232,8 @@ impl ProbeResult {
     }
 
     fn update_cache(&self, cache: &mut ProbeCache, probe: ProbeOptions) {
-        let status: Vec<_> = self.rows(Part::Status).iter().filter_map(pair).collect();
+        let rows = self.results.iter().filter(|(part, _)| *part == Part::Status).flat_map(|(_, rows)| rows);
+        let status: Vec<_> = rows.filter_map(pair).collect();
         if !status.is_empty() {
             cache.status = status;
         }

@@ -109,8 +109,13 @@ pub fn probe_sql(request: ProbeRequest<'_>) -> ProbeSql {
         (request.holders, Part::Uncommitted),
     ];
     let wanted = |(wanted, part): (bool, Part)| (wanted && !request.denied.contains(&part)).then_some(part);
-    let parts: Vec<_> = parts.into_iter().filter_map(wanted).collect();
-    let texts: Vec<_> = parts.iter().map(|part| text(*part, request)).collect();
+    let statements = |part| match (part, version.flavor) {
+        (Part::Status, Flavor::MariaDb) => {
+            MARIADB_STATUS.map(|name| (part, format!("SHOW GLOBAL STATUS LIKE '{name}'"))).into()
+        }
+        _ => vec![(part, text(part, request))],
+    };
+    let (parts, texts): (Vec<_>, Vec<_>) = parts.into_iter().filter_map(wanted).flat_map(statements).unzip();
     ProbeSql { text: texts.join("; "), parts }
 }
 
@@ -208,6 +213,9 @@ fn status(version: Version) -> String {
          'Rpl_semi_sync_slave_status', 'Uptime', 'Threads_connected', 'Binlog_cache_use', 'Binlog_stmt_cache_use')"
     )
 }
+
+/// The same variables on MariaDB. With `WHERE`, it would also count the grants, and so wait for a `GRANT` (M13).
+const MARIADB_STATUS: [&str; 4] = ["Rpl_semi_sync_%", "Uptime", "Threads_connected", "Binlog_%cache_use"];
 
 /// Selects the number of connected semi-sync replicas, for either plugin generation.
 const CLIENTS: &str =
