@@ -67,6 +67,7 @@ pub fn scenarios() -> Vec<Scenario> {
         }),
         scenario("D07-grant", 90, grant, move |name| waiting_grant(name, pair())),
         scenario("D07-grant-8.0", 90, grant, move |name| waiting_grant(name, of(Series::Mysql80, 1))),
+        scenario("D07-grant-role", 120, "the same after the user has run the SQL of MissingRights", lacks_role),
         scenario("D07-grant-5.7", 90, grant, move |name| waiting_grant(name, of(Series::Mysql57, 1))),
         scenario("D07-grant-mariadb", 90, grant, move |name| waiting_grant(name, of(Series::MariaDb1011, 1))),
         scenario("D08", 120, "the primary dies while it is alone: only it may come back", move |name| {
@@ -315,8 +316,24 @@ async fn last_replica(name: String, setup: Setup, hangs: bool) -> anyhow::Result
     Ok(report.with_note(format!("protected again after {raised_ms} ms")))
 }
 
+async fn lacks_role(name: String) -> anyhow::Result<Report> {
+    let bed = Testbed::new(&name, Setup { replicas: 1, ..Setup::untouched() }).await?;
+    bed.sql(0, &["DROP ROLE baton_role"]).await?;
+    bed.until("MissingRights", TIMEOUT, async |bed| bed.shows("MissingRights").await).await?;
+    let status = bed.status().await?;
+    let mut messages = status["analyses"].as_array().into_iter().flatten().filter_map(|it| it["message"].as_str());
+    let advice = messages.find_map(|message| message.split_once("on the primary, run ")).context("no SQL")?.1;
+    bed.sql(0, &Vec::from_iter(advice.trim_end_matches(')').split_terminator(';'))).await?;
+    bed.until("MissingRights to clear", TIMEOUT, async |bed| Ok(!bed.shows("MissingRights").await?)).await?;
+    sleep(2 * STUCK).await;
+    grant_while_frozen(bed).await
+}
+
 async fn waiting_grant(name: String, setup: Setup) -> anyhow::Result<Report> {
-    let mut bed = Testbed::new(&name, setup).await?;
+    grant_while_frozen(Testbed::new(&name, setup).await?).await
+}
+
+async fn grant_while_frozen(mut bed: Testbed) -> anyhow::Result<Report> {
     bed.mark_fault("replica");
     bed.server_mut(1).freeze()?;
     bed.sql(0, &["GRANT SELECT ON app.* TO 'repl'@'%'"]).await.with_context(|| bed.logs())?;

@@ -62,6 +62,14 @@ impl Grants {
         self.0.iter().flat_map(|grant| parse_grant(grant)).collect()
     }
 
+    /// Checks whether the account's sessions wait for an account statement (M13). Static global privileges and those of a
+    /// session with a role are checked without its lock.
+    pub(crate) fn waits_for_account_statements(&self, version: Version) -> bool {
+        let (held, has_role) = (self.global(), self.0.iter().any(|line| !line.contains(" ON ")));
+        let has_roles = version.flavor == Flavor::MySql && version.series() >= (8, 0);
+        has_roles && !has_role && !(holds(&held, "SELECT") && holds(&held, "SUPER"))
+    }
+
     /// Returns the account as a `GRANT` statement must name it.
     pub(crate) fn account(&self) -> Option<String> {
         let mut grantees = self.0.iter().filter_map(|line| line.split_once(" ON *.* TO ")).map(|(_, rest)| rest);

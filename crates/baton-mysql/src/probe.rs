@@ -102,11 +102,11 @@ impl ProbeCache {
         self.lock
     }
 
-    /// Takes the latest results of the background checks. Returns whether the grants have changed since a part of the
-    /// probe was denied, in which case the next probe tries that part again.
+    /// Takes the latest results of the background checks. Returns whether the grants have changed, in which case
+    /// the next probe tries the denied parts again.
     pub(crate) fn update_checks(&mut self, checks: &CheckResults) -> bool {
         let surveys = self.beside.survey.as_ref().zip(checks.survey.as_ref());
-        let is_regranted = !self.denied.is_empty() && surveys.is_some_and(|(old, new)| old.grants != new.grants);
+        let is_regranted = surveys.is_some_and(|(old, new)| old.grants != new.grants);
         if is_regranted {
             (self.denied, self.sql) = Default::default();
         }

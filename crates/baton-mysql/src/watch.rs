@@ -170,7 +170,7 @@ impl Watch {
             let pace = self.pace.borrow_and_update().clone();
             let held = pace.held && pace.hurry_ms.is_none() && state.full_probe_at.is_some();
             if state.cache.update_checks(&state.checks.borrow()) {
-                // A session keeps the global privileges from its login.
+                // A session keeps the global privileges and the roles from its login.
                 session.close().await;
                 return Ok(Ended::OptionsChanged);
             }

@@ -186,11 +186,13 @@ fn finding(cluster: &MysqlCluster, analyses: &[AnalysisStatus], pods: &PodNames,
     )
 }
 
-/// Returns the distinct `GRANT` statements in the messages about missing privileges, one per line.
+/// Returns the distinct statements in the messages about missing privileges, one per line. Sorting puts `CREATE ROLE`
+/// before its `GRANT`, and `SET DEFAULT ROLE` after it.
 fn grants(analyses: &[AnalysisStatus]) -> String {
     let missing = analyses.iter().filter(|one| one.code == Code::MissingRights.name());
-    let statements = missing.flat_map(|one| one.message.split(" GRANT ").skip(1)).filter_map(|it| it.split_once(';'));
-    let statements: BTreeSet<_> = statements.map(|(statement, _)| indented(&format!("GRANT {statement};"))).collect();
+    let advice = missing.filter_map(|one| one.message.split_once("on the primary, run "));
+    let statements = advice.flat_map(|(_, sql)| sql.split_inclusive(';')).filter(|it| it.ends_with(';'));
+    let statements: BTreeSet<_> = statements.map(|statement| indented(statement.trim())).collect();
     statements.into_iter().collect()
 }
 

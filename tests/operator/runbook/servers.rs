@@ -42,7 +42,9 @@ async fn orchestrator_account_finds_the_replicas_and_doctor_prints_sql_that_runs
         let report = site.plugin(&format!("doctor {name}")).await.1;
         assert_contains(&report, &["GRANT SELECT ON performance_schema.*", "ON baton.*"]);
         assert_eq!(report.contains("GRANT INSERT ON mysql.plugin"), series == Series::Mysql80, "{report}");
-        for statement in report.lines().map(str::trim).filter(|line| line.starts_with("GRANT ")) {
+        assert_eq!(report.contains("SET DEFAULT ROLE baton_role"), series == Series::Mysql80, "{report}");
+        let is_sql = |line: &&str| ["CREATE ROLE ", "GRANT ", "SET DEFAULT "].iter().any(|it| line.starts_with(it));
+        for statement in report.lines().map(str::trim).filter(is_sql) {
             topology.servers[0].query(statement).await.unwrap();
         }
         let is_complete = |status: String| ensure(!status.contains("MissingRights"), status);

@@ -60,6 +60,7 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
             probed.may_persist_read_only && !privileges::holds(&survey.privileges, "PERSIST_RO_VARIABLES_ADMIN"),
             SchemaGrant::PersistOnly,
         ),
+        (survey.grants.waits_for_account_statements(version), SchemaGrant::Role),
     ];
     Setup {
         account: survey.grants.account(),

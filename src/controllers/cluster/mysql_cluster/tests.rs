@@ -470,8 +470,9 @@ async fn deletion_restores_the_servers_even_if_the_spec_is_rejected() {
         supervised.accept(Arc::new(fixture.desired("shop").await));
         let manages = |it: &Supervised| it.resources.borrow().desired.as_ref().unwrap().policy.semi_sync.is_some();
         assert!(manages(&supervised));
-        spec["credentials"] = json!({ "secretName": secret });
-        let metadata = json!({ "name": "shop", "namespace": "default", "generation": 9, "finalizers": ["example.com/held"],
+        // A real deletion raises the generation. Here only a change of the spec does.
+        (spec["credentials"], spec["paused"]) = (json!({ "secretName": secret }), json!(false));
+        let metadata = json!({ "name": "shop", "namespace": "default", "finalizers": ["example.com/held"],
             "creationTimestamp": "2026-01-01T00:00:01Z", "deletionTimestamp": "2026-01-02T00:00:00Z" });
         let kind = "MysqlCluster";
         server.put(

@@ -48,21 +48,25 @@ pub(super) fn rejecting_new_connections(addr: &ServerAddr, seen: &Observation) -
 /// Diagnoses a server on which Baton's account lacks a privilege that a failover step needs.
 pub(super) fn missing_privileges(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) -> Option<Analysis> {
     // With `DetectOnly`, this shows what turning automatic failover on will need.
-    let protects = cx.policy.semi_sync.is_some() || cx.policy.failover.mode == Mode::DetectOnly;
+    let only_observes = cx.policy.semi_sync.is_none() && cx.policy.failover.mode == Mode::DetectOnly;
+    let protects = cx.policy.semi_sync.is_some() || only_observes;
     let lacks_plugin = seen.semi_sync.source.is_none() || seen.semi_sync.replica_enabled.is_none();
     let is_needed = |grant: &&SchemaGrant| match grant {
         SchemaGrant::Plugins => protects && lacks_plugin && seen.identity.version.installs_plugins_safely(),
         SchemaGrant::PersistOnly => protects && seen.settings.writable() && !cx.policy.is_instance(addr),
+        SchemaGrant::Role => (cx.policy.may_run_alone() || only_observes) && !cx.policy.is_instance(addr),
         SchemaGrant::PerformanceSchema | SchemaGrant::Baton => true,
     };
     let lacks: Vec<&str> = seen.lacks.iter().chain(&seen.setup.optional_rights).map(String::as_str).collect();
-    let schemas = || seen.setup.missing_schemas.iter().filter(is_needed).map(|grant| grant.describe());
+    let schemas = || seen.setup.missing_schemas.iter().filter(is_needed);
     let global = (!lacks.is_empty()).then(|| lacks.join(", "));
-    let names: Vec<_> =
-        global.clone().into_iter().chain(schemas().map(|(grant, aim)| format!("{grant} {aim}"))).collect();
-    let grants = global.map(|global| format!("{global} ON *.*")).into_iter().chain(schemas().map(|it| it.0.to_owned()));
-    let statements: String =
-        grants.filter_map(|it| Some(format!(" GRANT {it} TO {};", seen.setup.account.as_ref()?))).collect();
+    let described = schemas().map(|grant| grant.describe()).map(|(grant, aim)| format!("{grant} {aim}"));
+    let names: Vec<_> = global.clone().into_iter().chain(described).collect();
+    let statements_for = |account: &str| {
+        let global = global.iter().map(|global| format!("GRANT {global} ON *.* TO {account};"));
+        global.chain(schemas().map(|grant| grant.statements(account))).flat_map(|it| [" ".to_owned(), it]).collect()
+    };
+    let statements: String = seen.setup.account.as_deref().map(statements_for).unwrap_or_default();
     let fix = if statements.is_empty() { "" } else { "; on the primary, run" };
     let description =
         || format!("does not grant Baton's account these privileges: {}{fix}{statements}", names.join("; "));

@@ -77,6 +77,8 @@ pub enum SchemaGrant {
     Plugins,
     /// Persisting a variable without changing its current value.
     PersistOnly,
+    /// Any active role. Without one, a session waits for an account statement to check its privileges (M13).
+    Role,
 }
 
 impl SchemaGrant {
@@ -89,6 +91,21 @@ impl SchemaGrant {
             Self::Baton => ("CREATE, SELECT, INSERT ON baton.*", "to store the epoch"),
             Self::Plugins => ("INSERT ON mysql.plugin", "to load semi-sync, which a lossless failover needs"),
             Self::PersistOnly => ("PERSIST_RO_VARIABLES_ADMIN ON *.*", "to make the primary restart read-only"),
+            Self::Role => {
+                ("baton_role", "as an empty default role, to release commits while a GRANT waits for its ACK")
+            }
+        }
+    }
+
+    /// Returns the statements that give it to `account`.
+    pub(crate) fn statements(self, account: &str) -> String {
+        let granted = self.describe().0;
+        let grant = format!("GRANT {granted} TO {account};");
+        match self {
+            Self::Role => {
+                format!("CREATE ROLE IF NOT EXISTS {granted}; {grant} SET DEFAULT ROLE {granted} TO {account};")
+            }
+            _ => grant,
         }
     }
 }
