@@ -106,6 +106,9 @@ spec:
     port: 3307
   - host: cart-2
     port: 3307
+  tls:
+    caSecretName: baton-mysql-ca
+    mode: VerifyIdentity
 ---
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
@@ -212,6 +215,9 @@ spec:
   servers:
   - host: "10.0.1.1"
   - host: "10.0.1.2"
+  tls:
+    caSecretName: baton-mysql-ca
+    mode: VerifyIdentity
 ---
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlCluster
@@ -322,6 +328,9 @@ spec:
     zone: fra1
   - host: db-shop-report.ams1.example.com
     zone: ams1
+  tls:
+    caSecretName: baton-mysql-ca
+    mode: VerifyIdentity
 ---
 apiVersion: mysql.baton.dev/v1alpha1
 kind: MysqlFleet
