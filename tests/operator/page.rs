@@ -78,6 +78,12 @@ async fn web_page_actions_take_effect_on_the_servers() {
     assert_eq!((&asked["spec"]["requestedBy"], &asked["spec"]["reason"]), (&json!("web page"), &json!("new disk")));
     assert_eq!(fixture.kubernetes.list("MysqlSwitchover").await.unwrap().len(), 1, "the dry runs must be deleted");
 
+    // Enabling its ACKs is the last restart of the old primary's receiver.
+    let acks = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
+                WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_clients'";
+    fixture.until("both replicas send ACKs", async || topology.servers[1].value(acks).await.unwrap() == "2").await;
+    fixture.protected("shop", &second).await;
+    fixture.condition("shop", "Replicating", "True", "Replicating").await;
     ada.does(&fixture, &format!("move {third} {first}")).await;
     let source = "SELECT PORT FROM performance_schema.replication_connection_configuration WHERE CHANNEL_NAME = ''";
     let port = topology.servers[0].addr().port().to_string();

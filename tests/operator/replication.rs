@@ -221,10 +221,7 @@ async fn replicas_are_moved(series: Series) {
     shop.follows(1).await;
     shop.done("close", "SetReadOnly", 0, json!({})).await;
     let opened = shop.does("open", "SetWritable", 0, json!({})).await;
-    match series {
-        Series::MariaDb1011 => assert!(opened["message"].as_str().unwrap().contains("MariaDB"), "{opened:#}"),
-        _ => assert_eq!(opened["phase"], "Succeeded", "{opened:#}"),
-    }
+    assert_eq!(opened["phase"], "Succeeded", "{opened:#}");
 }
 
 on_series! {

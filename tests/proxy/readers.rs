@@ -49,6 +49,9 @@ async fn reader_moves_between_transactions_and_stays_with_state_that_cannot_move
     working.query_drop("COMMIT").await.unwrap();
     assert_eq!(value(&mut working, SEEN).await, "3 has 0");
 
+    let sessions = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'app'";
+    let has_left = async || Ok(lab.topology.servers[1].value(sessions).await? == "1");
+    eventually("the idle reader has left", TIMEOUT, has_left).await.unwrap();
     lab.topology.servers[1].crash().unwrap();
     assert_eq!([value(&mut idle, SEEN).await, value(&mut idle, "SELECT @n").await], ["3 has 0", "7"]);
     eventually("one is closed", TIMEOUT, async || Ok(lab.front.proxy.report().readers == Some(2))).await.unwrap();

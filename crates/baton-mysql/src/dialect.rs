@@ -1,4 +1,4 @@
-//! Builds Baton's SQL statements in the syntax that each server version supports.
+//! Builds the SQL statements of probes, actions and instances in the syntax that each server version supports.
 //!
 //! Keeping the statements in this module gives quoting a single implementation, and lets snapshot tests show them for
 //! each version. Any value that a server reported must go through [`quote`].

@@ -61,7 +61,7 @@ async fn runbook_goes_from_the_inventory_to_the_chat_message() {
     let (fixture, mut pay, platform) = (&site.fixture, servers_apart().await, servers(0, &[]).await);
     let platform = &platform.servers[0];
     orchestrator_account(fixture, &pay).await;
-    for grant in ["SYSTEM_USER, PERSIST_RO_VARIABLES_ADMIN ON *.*", "INSERT ON mysql.plugin"] {
+    for grant in ["SYSTEM_USER, SYSTEM_VARIABLES_ADMIN, PERSIST_RO_VARIABLES_ADMIN ON *.*", "INSERT ON mysql.plugin"] {
         pay.servers[0].query(&format!("GRANT {grant} TO orchestrator@'127.%'")).await.unwrap();
     }
     let consul = apply_example(&site, platform, &dns, &pay).await;

@@ -49,6 +49,9 @@ async fn orchestrator_account_finds_the_replicas_and_doctor_prints_sql_that_runs
         }
         let is_complete = |status: String| ensure(!status.contains("MissingRights"), status);
         fixture.until("no missing right", async || is_complete(status().await.to_string())).await;
+        if series == Series::Mysql80 {
+            fixture.protected(name, &topology.servers[0].addr().to_string()).await;
+        }
         fixture.kubernetes.delete("MysqlCluster", name).await.unwrap();
     }
 }

@@ -52,14 +52,13 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
     let tags = (executed.has_tags() && !privileges::holds(&survey.privileges, GTID_TAG)).then_some(GTID_TAG);
     let risks = survey.channels.iter().filter(|_| version.flavor == Flavor::MySql);
     let is_blind = cache.denied.contains(&Part::Dumps) || cache.denied.contains(&Part::Heartbeats);
+    let holds = |privilege| privileges::holds(&survey.privileges, privilege);
+    let may_persist_only = holds("PERSIST_RO_VARIABLES_ADMIN") && holds("SYSTEM_VARIABLES_ADMIN");
     let schemas = [
         (is_blind, SchemaGrant::PerformanceSchema),
         (!survey.grants.may_cover("INSERT", "baton"), SchemaGrant::Baton),
         (version.flavor == Flavor::MySql && !survey.grants.may_cover("INSERT", "mysql"), SchemaGrant::Plugins),
-        (
-            probed.may_persist_read_only && !privileges::holds(&survey.privileges, "PERSIST_RO_VARIABLES_ADMIN"),
-            SchemaGrant::PersistOnly,
-        ),
+        (probed.may_persist_read_only && !may_persist_only, SchemaGrant::PersistOnly),
         (survey.grants.waits_for_account_statements(version), SchemaGrant::Role),
     ];
     Setup {

@@ -23,7 +23,7 @@ pub(super) const GROUPS: &[Group] = &[
     group(
         Field(
             "tls.mode",
-            "`VerifyIdentity` if verification is on, with mutual TLS or a CA file; otherwise `Required` with mutual TLS, and `Preferred` without",
+            "`VerifyIdentity` if verification is on, with mutual TLS, a CA file or an explicit `MySQLTopologyUseMixedTLS`; otherwise `Required` with mutual TLS, and `Preferred` without",
         ),
         &[
             ("MySQLTopologyUseMutualTLS", Flag),

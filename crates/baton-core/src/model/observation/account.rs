@@ -75,7 +75,7 @@ pub enum SchemaGrant {
     Baton,
     /// Loading plugins.
     Plugins,
-    /// Persisting a variable without changing its current value.
+    /// Persisting a variable without changing its current value. `SUPER` replaces neither of its privileges.
     PersistOnly,
     /// Any active role. Without one, a session waits for an account statement to check its privileges (M13).
     Role,
@@ -90,7 +90,9 @@ impl SchemaGrant {
             }
             Self::Baton => ("CREATE, SELECT, INSERT ON baton.*", "to store the epoch"),
             Self::Plugins => ("INSERT ON mysql.plugin", "to load semi-sync, which a lossless failover needs"),
-            Self::PersistOnly => ("PERSIST_RO_VARIABLES_ADMIN ON *.*", "to make the primary restart read-only"),
+            Self::PersistOnly => {
+                ("PERSIST_RO_VARIABLES_ADMIN, SYSTEM_VARIABLES_ADMIN ON *.*", "to make the primary restart read-only")
+            }
             Self::Role => {
                 ("baton_role", "as an empty default role, to release commits while a GRANT waits for its ACK")
             }
