@@ -55,6 +55,9 @@ const actions = {
   async move(server, source) {
     // The old primary must replicate from the new one first.
     await row(source).locator(".unseen", { hasText: "replicates from" }).waitFor({ state: "attached" });
+    // The cluster is steady, but the page may still have an update to show. That would move the rows under the pointer.
+    await page.reload();
+    await page.locator("#live.on").waitFor();
     await row(server).locator("th").dragTo(row(source).locator("th"));
     return confirmAction("move", "Change source", row(server).getByText(`replicates from ${source}`));
   },
