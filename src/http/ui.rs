@@ -18,6 +18,7 @@ mod overview;
 mod plan;
 mod recovery;
 mod redirects;
+mod risk;
 #[doc(hidden)]
 pub mod source;
 mod state;

@@ -60,6 +60,18 @@ async fn forced_failover_succeeds_and_invalid_requests_are_refused() {
     assert_eq!(spans[0]["name"], format!("Failover {}/shop", fixture.namespace()), "{spans:#}");
     assert!(spans.as_array().unwrap().iter().any(|span| span["name"] == format!("WriteEpoch {third}")), "{spans:#}");
 
+    // These requests were written while the first server was the primary.
+    for (kind, name, mut spec) in [
+        ("MysqlFailover", "late-failover", request("", "shop", None)["spec"].clone()),
+        ("MysqlSwitchover", "late-switchover", json!({ "clusterName": "shop" })),
+        ("MysqlOperation", "late-stop", json!({ "clusterName": "shop", "action": "StopReplica", "server": second })),
+    ] {
+        spec["expected"] = json!({ "primary": first, "epoch": 0 });
+        let status = fixture.ask(kind, name, spec).await;
+        let change = format!("{third} replaced {first} in drill");
+        assert!(status["phase"] == "Refused" && status["message"].as_str().unwrap().contains(&change), "{status}");
+    }
+
     // An immediate second failover gets the next epoch. The cooldown does not apply to forced failovers.
     fixture.kubernetes.apply("MysqlFailover", request("back", "shop", Some(&second))).await.unwrap();
     let done = fixture.record("back", "Succeeded", |status| status["phase"] == "Succeeded").await;

@@ -58,7 +58,7 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
     assert_eq!(phases, ["Succeeded", "Refused", "Refused"], "{done:#}\n{refused:#}\n{nowhere:#}");
     // The reason depends on whether the first switchover was still running or had already finished.
     let why = refused["message"].as_str().unwrap();
-    assert!(why.contains("in progress") || why.contains("is no longer the primary"), "{why}");
+    assert!(why.contains("in progress") || why.contains("the primary has changed"), "{why}");
     let why = nowhere["message"].as_str().unwrap();
     assert!(why.starts_with("there is no MysqlCluster nothing"), "{why}");
     assert_eq!(nowhere["checks"][0]["name"], "ClusterServed", "{nowhere:#}");
@@ -92,4 +92,35 @@ async fn one_of_two_scheduled_switchovers_runs_and_dry_run_changes_nothing() {
 
     let newest = fixture.cluster("shop").await.data["status"]["lastSwitchover"].clone();
     assert_eq!(newest["to"], done["to"], "the newest switchover is shown: {newest}");
+}
+
+#[tokio::test]
+async fn scheduled_switchover_is_refused_after_a_failover_unless_it_expects_the_new_primary() {
+    let _shared = API_SERVER.read().await;
+    let topology = servers(2, &[]).await;
+    let fixture = Fixture::new("outdated").await;
+    fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
+    let [second, third] = [1, 2].map(|index| topology.servers[index].addr().to_string());
+
+    let scheduled = |start, expected| {
+        json!({ "clusterName": "shop", "to": third, "notBefore": time(start).to_string(),
+            "deadline": time(60).to_string(), "expected": expected })
+    };
+    let fail_over = async {
+        let is_pending = async || {
+            let object = fixture.kubernetes.get("MysqlSwitchover", "tonight").await.unwrap();
+            object.is_some_and(|object| object.data["status"]["phase"] == "Pending")
+        };
+        fixture.until("the switchover is scheduled", is_pending).await;
+        let forced = super::fixture::request("", "shop", Some(&second));
+        fixture.ask("MysqlFailover", "drill", forced["spec"].clone()).await
+    };
+    let (failover, outdated, intended) = tokio::join!(
+        fail_over,
+        fixture.ask("MysqlSwitchover", "tonight", scheduled(12, json!(null))),
+        fixture.ask("MysqlSwitchover", "afterward", scheduled(14, json!({ "primary": second }))),
+    );
+    assert_eq!(failover["phase"], "Succeeded", "{failover:#}");
+    assert_eq!([&outdated["phase"], &outdated["checks"][0]["name"]], ["Refused", "PrimaryUnchanged"], "{outdated:#}");
+    assert_eq!([&intended["phase"], &intended["from"]], ["Succeeded", &second], "{intended:#}");
 }

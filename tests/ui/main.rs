@@ -11,6 +11,7 @@ mod hostile;
 mod instances;
 mod links;
 mod operations;
+mod outdated;
 #[path = "../../crates/baton-engine/tests/simulation/random.rs"]
 mod random;
 mod served;

@@ -8,6 +8,7 @@
 
 pub mod common;
 pub mod crds;
+mod expected;
 pub mod mysql_backup;
 pub mod mysql_backup_schedule;
 pub mod mysql_cluster;
@@ -22,6 +23,7 @@ mod patterns;
 pub mod quantity;
 mod storage_names;
 
+pub use expected::Expected;
 pub use mysql_backup::{MysqlBackup, MysqlBackupSpec, MysqlBackupStatus};
 pub use mysql_backup_schedule::{MysqlBackupSchedule, MysqlBackupScheduleSpec, MysqlBackupScheduleStatus};
 pub use mysql_cluster::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus};

@@ -2,6 +2,7 @@
 
 pub mod history;
 pub mod hooks;
+pub mod seen;
 pub mod translate;
 
 use baton_api::v1alpha1::MysqlFailover;

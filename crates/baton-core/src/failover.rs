@@ -11,4 +11,5 @@ pub mod hook;
 pub mod recovery;
 pub mod reopen;
 pub mod request;
+pub mod seen;
 pub mod switchover;

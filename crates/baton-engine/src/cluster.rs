@@ -289,6 +289,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         self.rescope();
         self.release_permit(now);
+        self.expire_outdated_requests();
 
         let Decision { mut view, next, record, erases, outlook, put_off: postponed, calm, lost: primary_failed } =
             self.evaluate(now);

@@ -9,7 +9,10 @@ use baton_core::{
         request::Request,
         switchover::Checked,
     },
-    model::{id::ServerAddr, time::Mono},
+    model::{
+        id::{Epoch, ServerAddr},
+        time::Mono,
+    },
 };
 
 /// Backoff after an answer to a failover or switchover request could not be written, in milliseconds.
@@ -59,7 +62,7 @@ impl Requests {
                 // The switchover's deadline passed while it could not be answered. Use the newly read request, which
                 // reports the expiry as its problem.
                 Some(old) if request.problem.is_some() && old.deadline().plus_ms(GRACE_MS) < now => {
-                    OpenRequest { request: Request { server: old.request.server, ..request }, ..old }
+                    OpenRequest { request, ..old }
                 }
                 Some(old) => old,
                 None => OpenRequest::new(request, now),
@@ -96,8 +99,6 @@ impl Requests {
         let uid = self.first(now)?.0.uid.clone();
         let open = self.open.iter_mut().find(|open| open.request.uid == uid)?;
         open.postponed_at = now;
-        // Pin the switchover request to the current primary, because it was not meant for a later one.
-        open.request.server = open.request.server.take().or_else(|| checked.from.clone());
         let failed = checked.checks.iter().filter(|check| !check.passed).map(|check| check.name);
         let before = open.reported.len();
         open.reported.extend(failed);
@@ -143,7 +144,20 @@ impl Requests {
     pub(super) fn pin_to_primary(&mut self, uid: &str, primary: &ServerAddr) {
         let open = self.open.iter_mut().find(|open| open.request.uid == uid);
         if let Some(open) = open {
-            open.request.server.get_or_insert_with(|| primary.clone());
+            open.request.seen.primary.get_or_insert_with(|| primary.clone());
+        }
+    }
+
+    /// Gives each request whose primary has been replaced a problem, with which it is refused. `settled` is the current
+    /// primary and epoch, unless a recovery is changing them. Requests that state no primary are pinned to it.
+    pub(super) fn expire_outdated(&mut self, settled: Option<(Option<&ServerAddr>, Epoch)>, last: Option<&Recovery>) {
+        let waiting = self.open.iter_mut().filter(|open| !open.taken && open.request.problem.is_none());
+        for OpenRequest { request, .. } in waiting {
+            if let Some((primary, epoch)) = settled {
+                request.seen.pin(primary, epoch);
+            }
+            let refusal = request.seen.outdated(settled.and_then(|(primary, _)| primary), last);
+            request.problem = refusal.map(|refusal| ("PrimaryUnchanged", refusal));
         }
     }
 
@@ -183,6 +197,7 @@ mod tests {
             candidate: None,
             reason: "a drill".to_owned(),
             skip_hooks: false,
+            seen: Default::default(),
             gone: Vec::new(),
             problem: None,
             switchover: None,
@@ -242,16 +257,18 @@ mod tests {
     }
 
     #[test]
-    fn request_stays_pinned_to_its_first_primary() {
+    fn waiting_request_is_refused_after_the_primary_has_changed() {
+        let [first, second] = ["db-1:3306", "db-2:3306"].map(|text| text.parse::<ServerAddr>().unwrap());
+        let problem = |requests: &Requests| requests.first(Mono(10)).unwrap().0.problem.as_ref().map(|it| it.0);
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1")], Mono(0));
-        for primary in ["db-1:3306", "db-2:3306"] {
-            requests.pin_to_primary("1", &primary.parse().unwrap());
-        }
+        requests.expire_outdated(Some((Some(&first), Epoch(1))), None);
         // The request as read from the API server names no primary.
         requests.read(vec![request("a", "1")], Mono(10));
-        let server = requests.take(Mono(10)).unwrap().server;
-        assert_eq!(server.map(|server| server.to_string()), Some("db-1:3306".to_owned()));
+        requests.expire_outdated(None, None);
+        assert_eq!(problem(&requests), None);
+        requests.expire_outdated(Some((Some(&second), Epoch(1))), None);
+        assert_eq!(problem(&requests), Some("PrimaryUnchanged"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `kubectl baton failover`: forces a failover and prints its progress.
 
 use baton_api::v1alpha1::{
-    MysqlCluster, MysqlFailover, MysqlFailoverSpec,
+    Expected, MysqlCluster, MysqlFailover, MysqlFailoverSpec,
     mysql_failover::{
         FORCED, FailoverCause, LostRole,
         status::{FailoverPhase, StepStatus},
@@ -28,6 +28,8 @@ pub struct FailoverArgs {
     pub cluster: String,
     /// Reason to record for the failover.
     pub reason: String,
+    /// Primary that the user saw.
+    pub from: Option<String>,
     /// Server to promote. With `None`, Baton chooses.
     pub candidate: Option<String>,
     /// Servers that the user declares permanently lost. The failover does not wait for them.
@@ -52,6 +54,8 @@ pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOu
     let pods = session.access.pod_names(&cluster).await;
     let candidate = args.candidate.as_ref().map(|wanted| resolve::server(&cluster, &pods, wanted)).transpose()?;
     let gone: Vec<_> = args.gone.iter().map(|gone| resolve::server(&cluster, &pods, gone)).collect::<Result<_, _>>()?;
+    // The prompt can stay open during an automatic failover.
+    let expected = resolve::expected(&cluster, &pods, args.from.as_deref())?.or_else(|| Expected::of(&cluster));
     if !args.yes {
         match (session.terminal.confirm)(&question(&cluster, &pods, candidate.as_deref(), &gone)) {
             Some(true) => {}
@@ -66,7 +70,7 @@ pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOu
             }
         }
     }
-    let wanted = with_owner(object(args, candidate, gone, &session.user().await), &cluster.metadata);
+    let wanted = with_owner(object(args, candidate, gone, expected, &session.user().await), &cluster.metadata);
     let created = api_call("create the MysqlFailover", session.access.api().create(&POST, &wanted)).await?;
     let name = created.name_any();
     let detach_hint = format!(
@@ -101,6 +105,7 @@ pub(super) fn object(
     args: &FailoverArgs,
     candidate: Option<String>,
     gone_servers: Vec<String>,
+    expected: Option<Expected>,
     user: &str,
 ) -> MysqlFailover {
     let reason = Some(record::reason(&args.reason, user));
@@ -111,6 +116,7 @@ pub(super) fn object(
         candidate,
         skip_hooks: args.skip_hooks,
         gone_servers,
+        expected,
     };
     let mut object = MysqlFailover::new("", spec);
     object.metadata.name = None;

@@ -58,6 +58,7 @@ fn dry_run(cluster: &str, call: &[String], user: String) -> MysqlSwitchover {
         deadline: None,
         reason: Some("a test of the hooks".to_owned()),
         requested_by: Some(user),
+        expected: None,
     };
     let mut object = MysqlSwitchover::new("", spec);
     (object.metadata.name, object.metadata.generate_name) = (None, Some(format!("{cluster}-hook-test-")));

@@ -3,7 +3,7 @@
 
 mod text;
 
-use baton_api::v1alpha1::{ANNOTATION_ACCEPT_LOSS, MysqlCluster, MysqlFailover};
+use baton_api::v1alpha1::{ANNOTATION_ACCEPT_LOSS, Expected, MysqlCluster, MysqlFailover};
 use baton_client::{
     records::history::parse_accepted_loss,
     render::{command, pods::PodNames},
@@ -70,7 +70,7 @@ pub(crate) async fn run(session: &mut Session, args: &RecoverArgs) -> Result<Com
     let plan = session.access.reader(Output::Text).prepare(response.what.clone())?;
     let primary = plan.primary.as_ref().filter(|_| plan.objections.is_empty());
     let user = session.user().await;
-    let request = primary.map(|primary| request(args, (primary, &accepted), gone, &user));
+    let request = primary.map(|primary| request(args, (primary, &accepted), gone, Expected::of(&cluster), &user));
     if args.dry_run && matches!(args.output, Output::Json | Output::Yaml) {
         let mut value = json!(response);
         value["request"] = request.as_ref().map(output::value).unwrap_or_default();
@@ -113,11 +113,13 @@ fn request(
     args: &RecoverArgs,
     (primary, accepted): (&ServerAddr, &GtidSet),
     gone: Vec<String>,
+    expected: Option<Expected>,
     user: &str,
 ) -> MysqlFailover {
     let forced = FailoverArgs {
         cluster: args.cluster.clone(),
         reason: args.reason.clone(),
+        from: None,
         candidate: None,
         gone: Vec::new(),
         skip_hooks: args.skip_hooks,
@@ -125,7 +127,7 @@ fn request(
         wait: args.wait,
         output: args.output,
     };
-    let mut object = failover::object(&forced, Some(primary.to_string()), gone, user);
+    let mut object = failover::object(&forced, Some(primary.to_string()), gone, expected, user);
     object.metadata.generate_name = Some(format!("{}-recover-", args.cluster));
     object.annotations_mut().insert(ANNOTATION_ACCEPT_LOSS.to_owned(), accepted.to_string());
     object

@@ -1,6 +1,6 @@
 //! Resolves command-line arguments to a cluster, a failover record or servers.
 
-use baton_api::v1alpha1::{MysqlCluster, MysqlFailover, mysql_cluster::Instances};
+use baton_api::v1alpha1::{Expected, MysqlCluster, MysqlFailover, mysql_cluster::Instances};
 use baton_client::{records, render::pods::PodNames};
 use kube::ResourceExt;
 
@@ -42,6 +42,15 @@ async fn by_other_name(access: &Access, name: &str, kind: &str) -> Result<Named,
     let found = records::find(&access.reader(crate::Output::Text).readable::<MysqlFailover>().await?, name).cloned();
     let missing = || PluginError::Missing { kind: kind.into(), name: name.into(), namespace: access.namespace.clone() };
     Ok(Named::Record(Box::new(found.ok_or_else(missing)?)))
+}
+
+/// Resolves the flag `--from`.
+pub(super) fn expected(
+    cluster: &MysqlCluster,
+    pods: &PodNames,
+    from: Option<&str>,
+) -> Result<Option<Expected>, PluginError> {
+    from.map(|from| server(cluster, pods, from).map(Expected::with_primary)).transpose()
 }
 
 /// Returns the addresses in `status.servers` that match `text`, which is a pod name, `host:port` or a host. If the

@@ -61,7 +61,7 @@ pub(crate) async fn promote(session: &mut Session, args: &PromoteArgs) -> Result
     let loss = status.would_lose.as_deref().unwrap_or("an unknown number of commits");
     let question =
         format!("Promote {name} without its source? This loses {loss}, and any that the source still accepts.");
-    if forces && !args.yes && !confirm(session, &question)? {
+    if forces && !args.yes && !confirm(session, (name, &status), &question).await? {
         session.note("canceled; nothing was changed")?;
         return Ok(CommandOutcome::Refused);
     }
@@ -130,7 +130,7 @@ pub(crate) async fn recopy(session: &mut Session, name: &str, yes: bool) -> Resu
     }
     let question =
         format!("Replace all instances of {name}? It serves no reads during the copy. Its claims are retained.");
-    if !yes && !confirm(session, &question)? {
+    if !yes && !confirm(session, (name, &status), &question).await? {
         session.note("canceled; nothing was changed")?;
         return Ok(CommandOutcome::Refused);
     }
@@ -142,9 +142,23 @@ pub(crate) async fn recopy(session: &mut Session, name: &str, yes: bool) -> Resu
     Ok(CommandOutcome::Done)
 }
 
-fn confirm(session: &Session, question: &str) -> Result<bool, PluginError> {
+/// Asks for confirmation. Fails if the side has changed its role or its term while the prompt was open.
+async fn confirm(
+    session: &Session,
+    (name, shown): (&str, &StandbyStatus),
+    question: &str,
+) -> Result<bool, PluginError> {
     let hint = "cannot ask for confirmation without a terminal; pass --yes";
-    (session.terminal.confirm)(question).ok_or_else(|| PluginError::Usage(hint.to_owned()))
+    if !(session.terminal.confirm)(question).ok_or_else(|| PluginError::Usage(hint.to_owned()))? {
+        return Ok(false);
+    }
+    let (_, StandbyStatus { phase, term, .. }) = read(session, name).await?;
+    match (phase, term) == (shown.phase, shown.term) {
+        true => Ok(true),
+        false => Err(PluginError::Usage(format!(
+            "{name} has changed while the prompt was open, and is now {phase:?} in term {term}; nothing was requested"
+        ))),
+    }
 }
 
 async fn set(session: &mut Session, cluster: &str, field: &str, value: Value, done: &str) -> Result<(), PluginError> {
@@ -247,6 +261,17 @@ mod tests {
         assert_eq!(request(&server), json!(["Primary", 4]));
         demote(&mut session(&server).0, "shop", NO_WAIT).await.unwrap();
         assert_eq!(request(&server), json!(["Standby", null]));
+    }
+
+    #[tokio::test]
+    async fn confirmation_is_void_if_the_side_has_changed_meanwhile() {
+        let server = side("Standby");
+        let (mut session, _) = session(&server);
+        session.terminal.confirm = |_| Some(true);
+        let (_, shown) = read(&session, "shop").await.unwrap();
+        assert!(confirm(&session, ("shop", &shown), "").await.unwrap());
+        let earlier = StandbyStatus { term: 3, ..shown };
+        assert!(confirm(&session, ("shop", &earlier), "").await.unwrap_err().to_string().contains("in term 4"));
     }
 
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! `kubectl baton switchover`: requests a planned change of primary and prints its progress.
 
 use baton_api::v1alpha1::{
-    MysqlCluster, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec,
+    Expected, MysqlCluster, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec,
     common::Duration,
     mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
 };
@@ -25,6 +25,8 @@ use super::{
 pub struct SwitchoverArgs {
     /// Name of the `MysqlCluster`.
     pub cluster: String,
+    /// Primary that the user saw.
+    pub from: Option<String>,
     /// Server to promote. With `None`, the replica that a failover would promote.
     pub to: Option<String>,
     /// Whether to run only the checks.
@@ -50,7 +52,8 @@ pub async fn run(session: &mut Session, args: &SwitchoverArgs) -> Result<Command
     let cluster: MysqlCluster = session.access.get(&args.cluster).await?;
     let pods = session.access.pod_names(&cluster).await;
     let to = args.to.as_ref().map(|to| resolve::server(&cluster, &pods, to)).transpose()?;
-    let wanted = with_owner(object(args, to, session.user().await), &cluster.metadata);
+    let expected = resolve::expected(&cluster, &pods, args.from.as_deref())?;
+    let wanted = with_owner(object(args, to, expected, session.user().await), &cluster.metadata);
     let created = api_call("create the MysqlSwitchover", session.access.api().create(&POST, &wanted)).await?;
     let name = created.name_any();
     let detach_hint = format!(
@@ -61,7 +64,7 @@ pub async fn run(session: &mut Session, args: &SwitchoverArgs) -> Result<Command
     follow_created(session, &created, (args.wait, args.output), &detach_hint, || poll(&access, &name, &pods, now)).await
 }
 
-fn object(args: &SwitchoverArgs, to: Option<String>, user: String) -> MysqlSwitchover {
+fn object(args: &SwitchoverArgs, to: Option<String>, expected: Option<Expected>, user: String) -> MysqlSwitchover {
     let spec = MysqlSwitchoverSpec {
         cluster_name: args.cluster.clone(),
         to,
@@ -71,6 +74,7 @@ fn object(args: &SwitchoverArgs, to: Option<String>, user: String) -> MysqlSwitc
         deadline: None,
         reason: args.reason.clone(),
         requested_by: Some(user),
+        expected,
     };
     let mut object = MysqlSwitchover::new("", spec);
     object.metadata.name = None;

@@ -21,7 +21,7 @@ pub(crate) fn history_at(objects: &Objects, key: &ClusterKey, now: Timestamp) ->
         unresolved: read.unresolved,
         relocations: read.relocations,
         relocating: read.relocating,
-        operations: Some(operations::open(operations, &key.name)),
+        operations: Some(operations::open(operations, records, &key.name)),
         barred: None,
     }
 }

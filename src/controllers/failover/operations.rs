@@ -1,6 +1,6 @@
 //! Converts `MysqlOperation` objects to requests for the engine, and writes their status.
 
-use baton_client::records::translate::step_of;
+use baton_client::records::{seen::seen, translate::step_of};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
@@ -16,7 +16,7 @@ use crate::{
         status::{UpdateError, update},
     },
     v1alpha1::{
-        MysqlOperation, MysqlOperationStatus,
+        MysqlFailover, MysqlOperation, MysqlOperationStatus,
         mysql_operation::{KeptStatus, OperationPhase},
     },
 };
@@ -28,11 +28,11 @@ const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Returns the unfinished operations of `cluster`, oldest first.
 #[must_use]
-pub fn open(operations: &[MysqlOperation], cluster: &str) -> Vec<Operation> {
+pub fn open(operations: &[MysqlOperation], records: &[MysqlFailover], cluster: &str) -> Vec<Operation> {
     let mut open: Vec<_> =
         operations.iter().filter(|object| object.spec.cluster_name == cluster && !is_finished(object)).collect();
     open.sort_by_key(|object| (object.creation_timestamp().map(|time| time.0), object.name_any()));
-    open.into_iter().map(operation).collect()
+    open.into_iter().map(|object| operation(object, records)).collect()
 }
 
 fn phase(object: &MysqlOperation) -> Option<OperationPhase> {
@@ -53,16 +53,16 @@ pub fn finished_operations<'a>(
     own.filter_map(|object| Some((object, object.status.as_ref()?.conditions.as_slice()))).collect()
 }
 
-fn operation(object: &MysqlOperation) -> Operation {
+fn operation(object: &MysqlOperation, records: &[MysqlFailover]) -> Operation {
     let begun = phase(object).is_some();
     let kept = object.status.as_ref().and_then(|status| status.kept.as_ref());
-    let asked_ms = object.creation_timestamp().and_then(|time| u64::try_from(time.0.as_millisecond()).ok());
+    let seen = seen(object, object.spec.expected.as_ref(), (&object.spec.cluster_name, records));
     Operation {
         name: object.name_any(),
         uid: object.uid().unwrap_or_default(),
-        wanted: restored::refusal(object).map_or_else(|| wanted(&object.spec), Err),
+        wanted: restored::refusal(object).or_else(|| seen.clone().err()).map_or_else(|| wanted(&object.spec), Err),
         begun,
-        asked_ms: asked_ms.unwrap_or_default(),
+        seen: seen.unwrap_or_default(),
         kept: kept.and_then(|kept| Some(Kept { uuid: kept.server_uuid.clone(), gtids: kept.gtids.parse().ok()? })),
     }
 }

@@ -8,7 +8,7 @@ mod tests;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use baton_client::records::translate::recovery_of;
+use baton_client::records::{seen::seen, translate::recovery_of};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
@@ -39,8 +39,8 @@ use crate::{
         status::{update, write_once},
     },
     v1alpha1::{
-        ANNOTATION_TEST_HOOKS, FIELD_MANAGER, LABEL_ON_DELETION, MysqlFailover, MysqlSwitchover, MysqlSwitchoverSpec,
-        MysqlSwitchoverStatus,
+        ANNOTATION_TEST_HOOKS, Expected, FIELD_MANAGER, LABEL_ON_DELETION, MysqlFailover, MysqlSwitchover,
+        MysqlSwitchoverSpec, MysqlSwitchoverStatus,
         mysql_cluster::hooks::HookEvent,
         mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
     },
@@ -84,7 +84,7 @@ pub fn requests(
     let own = switchovers.iter().filter(|object| object.spec.cluster_name == cluster);
     let mut open: Vec<_> = own.filter(open).collect();
     open.sort_by_key(|object| (object.creation_timestamp().map(|time| time.0), object.name_any()));
-    open.into_iter().map(|object| request(object, now)).collect()
+    open.into_iter().map(|object| request(object, records, now)).collect()
 }
 
 /// Returns the finished switchovers of `cluster`, each with its conditions.
@@ -126,7 +126,7 @@ pub fn refusals_awaiting_hooks(switchovers: &[MysqlSwitchover], cluster: &str, n
             && ended + REFUSAL_HOOK_WINDOW >= now;
         let read = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
         due.then(|| Refused {
-            request: request(object, now),
+            request: request(object, &[], now),
             from: read(&status.from),
             to: read(&status.to).or_else(|| read(&object.spec.to)),
             message: status.message.clone().unwrap_or_default(),
@@ -135,7 +135,7 @@ pub fn refusals_awaiting_hooks(switchovers: &[MysqlSwitchover], cluster: &str, n
     switchovers.iter().filter_map(refused).collect()
 }
 
-fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
+fn request(object: &MysqlSwitchover, records: &[MysqlFailover], now: Timestamp) -> Request {
     let spec = &object.spec;
     let to = spec.to.as_deref().map(str::parse).transpose();
     let left_ms = |until: Timestamp| u64::try_from(until.as_millisecond().saturating_sub(now.as_millisecond())).ok();
@@ -143,14 +143,25 @@ fn request(object: &MysqlSwitchover, now: Timestamp) -> Request {
     let late = matches!(left_ms, Some(None))
         .then(|| ("InTime", "spec.deadline passed before the switchover could start".to_owned()));
     let restored = restored::refusal(object).map(|reason| ("InTime", reason));
+    let seen = seen(object, spec.expected.as_ref(), (&spec.cluster_name, records));
+    let invalid = seen.clone().err().map(|reason| ("RequestValid", reason));
+    let mut seen = seen.unwrap_or_default();
+    // An earlier leader may already have recorded which primary this switchover is to replace.
+    seen.primary = seen.primary.or_else(|| object.status.as_ref()?.from.as_ref()?.parse().ok());
     Request {
         record: object.name_any(),
         uid: object.uid().unwrap_or_default(),
-        // An earlier leader may already have recorded which primary this switchover is to replace.
-        server: object.status.as_ref().and_then(|status| status.from.as_ref()?.parse().ok()),
+        server: None,
+        seen,
         skip_hooks: false,
         gone: Vec::new(),
-        problem: to.as_ref().err().map(|error| ("TargetValid", format!("spec.to: {error}"))).or(late).or(restored),
+        problem: to
+            .as_ref()
+            .err()
+            .map(|error| ("TargetValid", format!("spec.to: {error}")))
+            .or(invalid)
+            .or(late)
+            .or(restored),
         candidate: to.ok().flatten(),
         reason: spec.reason.clone().unwrap_or_default(),
         requested_by: spec.requested_by.clone().unwrap_or_default(),
@@ -201,19 +212,20 @@ fn shows_writable(step: &StepRecord) -> bool {
 
 /// Returns the new status of a switchover, derived from its `MysqlFailover` record, or `Pending` while `spec.notBefore`
 /// is in the future. Returns `None` if there is nothing to update.
+///
+/// A scheduled switchover without `spec.expected` is pinned to `primary`, which another tool may replace without a record.
 fn status_from_record(
     object: &MysqlSwitchover,
     records: &[MysqlFailover],
+    primary: Option<&ServerAddr>,
     now: Timestamp,
 ) -> Option<MysqlSwitchoverStatus> {
     let before = object.status.clone().unwrap_or_default();
     let Some(record) = record_of(&object.uid()?, records) else {
         let early = object.spec.not_before.as_ref().filter(|time| time.0 > now && before.phase.is_none())?;
-        return Some(with_phase(
-            object,
-            SwitchoverPhase::Pending,
-            &format!("scheduled to start at {} (spec.notBefore)", early.0),
-        ));
+        let message = format!("scheduled to start at {} (spec.notBefore)", early.0);
+        let from = primary.filter(|_| object.spec.expected.is_none()).map(ToString::to_string);
+        return Some(MysqlSwitchoverStatus { from, ..with_phase(object, SwitchoverPhase::Pending, &message) });
     };
     let recovery = recovery_of(record).ok()?;
     let phase = phase_of(&recovery);
@@ -372,6 +384,7 @@ impl Switchovers {
             deadline: Some(Time(Timestamp::now() + DELETION_DEADLINE)),
             reason: Some(format!("the pod of the primary {primary} is being deleted")),
             requested_by: Some(FIELD_MANAGER.to_owned()),
+            expected: Some(Expected::with_primary(primary.to_string())),
         };
         let mut object = MysqlSwitchover::new(&name, spec);
         // Set `generateName` although the name is explicit, so that the finished object is garbage-collected. No user
@@ -439,13 +452,19 @@ impl Switchovers {
             .map_err(|error| update_error("MysqlSwitchover", name, error))
     }
 
-    /// Updates the status of each switchover from its `MysqlFailover` record.
+    /// Updates the status of each switchover from its `MysqlFailover` record. `primary` is the current primary, unless a
+    /// recovery is running.
     ///
     /// # Errors
     /// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version.
-    pub async fn follow(&self, all: &[MysqlSwitchover], records: &[MysqlFailover]) -> Result<(), CallError> {
+    pub async fn follow(
+        &self,
+        all: &[MysqlSwitchover],
+        records: &[MysqlFailover],
+        primary: Option<&ServerAddr>,
+    ) -> Result<(), CallError> {
         for object in all {
-            let Some(status) = status_from_record(object, records, Timestamp::now()) else { continue };
+            let Some(status) = status_from_record(object, records, primary, Timestamp::now()) else { continue };
             match write_once(&self.api, object, status).await {
                 Err(error) if !error.is_conflict() && !error.is_not_found() => return Err(error),
                 _ => {}
@@ -468,6 +487,6 @@ pub(crate) fn awaiting_hook_tests<'a>(
         let is_checked = matches!(status.phase?, SwitchoverPhase::Succeeded | SwitchoverPhase::Refused);
         let due = object.spec.dry_run && object.spec.cluster_name == cluster && is_recent && is_checked;
         let target = status.to.as_ref().and_then(|text| text.parse().ok());
-        (due && status.hooks.is_empty()).then(|| (request(object, now), target, called.as_str()))
+        (due && status.hooks.is_empty()).then(|| (request(object, &[], now), target, called.as_str()))
     })
 }

@@ -86,6 +86,7 @@ pub(super) fn request(cluster: &Cluster, all: &[MysqlSwitchover], to: &ServerAdd
         deadline: Some(Time(Timestamp::now() + PATIENCE)),
         reason: Some("the primary is being updated or replaced".to_owned()),
         requested_by: Some(FIELD_MANAGER.to_owned()),
+        expected: None,
     };
     let mut object = MysqlSwitchover::new(&format!("{}{}", prefix(cluster), &suffix[..7]), spec);
     // The operator garbage-collects a finished `MysqlSwitchover` that has `generateName`.

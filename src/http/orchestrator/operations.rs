@@ -21,7 +21,7 @@ use crate::{
     },
     http::access::caller,
     v1alpha1::{
-        MysqlFailoverSpec, MysqlOperationSpec, MysqlSwitchoverSpec,
+        Expected, MysqlFailoverSpec, MysqlOperationSpec, MysqlSwitchoverSpec,
         common::Duration,
         mysql_failover::{FORCED, FailoverCause, LostRole},
         mysql_operation::OperationAction as Action,
@@ -170,14 +170,25 @@ pub(super) fn operation(
         delay: None,
         reason: None,
         requested_by: Some(requested_by()),
+        expected: None,
     }
 }
 
-/// Builds the spec of a forced failover, which replaces the primary regardless of its state.
+/// Builds the spec of a forced failover, which replaces the primary that this operator replica knows, regardless of
+/// its state.
 pub(super) fn forced(cluster: &Cluster, candidate: Option<String>) -> MysqlFailoverSpec {
     let cause = FailoverCause { analysis: FORCED.to_owned(), server: None, reason: Some(requester_reason()) };
+    let expected = cluster.picture.snapshot.primary.as_ref().map(|primary| Expected::with_primary(primary.to_string()));
     let (cluster_name, gone_servers) = (cluster.key.name.clone(), Vec::new());
-    MysqlFailoverSpec { cluster_name, cause, role: LostRole::Primary, candidate, skip_hooks: false, gone_servers }
+    MysqlFailoverSpec {
+        cluster_name,
+        cause,
+        role: LostRole::Primary,
+        candidate,
+        skip_hooks: false,
+        gone_servers,
+        expected,
+    }
 }
 
 /// Returns the state of `servers` after an operation has changed them.

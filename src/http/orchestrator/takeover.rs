@@ -1,13 +1,13 @@
 //! The calls that replace the primary of a cluster, gracefully or by force.
 
 use axum::{
-    extract::{Path, State},
+    extract::{Path, Query, State},
     routing::get,
 };
 
 use super::{
-    ApiResult, Backend,
-    cluster::Cluster,
+    ApiResult, Backend, Parameters,
+    cluster::{Cluster, NameMatch},
     names,
     operations::{ActionRequest, forced, requested_by, requester_reason},
     preconditions,
@@ -15,7 +15,13 @@ use super::{
     success,
     table::Table,
 };
-use crate::v1alpha1::{MysqlSwitchoverSpec, mysql_switchover::MAX_WRITE_BLOCK};
+use crate::{
+    core::{failover::seen::Seen, model::id::ServerAddr},
+    v1alpha1::{Expected, MysqlSwitchoverSpec, mysql_switchover::MAX_WRITE_BLOCK},
+};
+
+/// Query parameter with the primary that the client saw, as `host:port`.
+const EXPECTED: &str = "expectedPrimary";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Call {
@@ -59,29 +65,29 @@ pub(super) fn routes() -> Table {
         let name = call.name();
         table = table
             .wrapped::<Option<Recovery>>(
-                &format!("/{name}/{{hint}}"),
+                &format!("/{name}/{{hint}}?{EXPECTED}"),
                 call.about(false),
-                get(move |backend, Path(hint): Path<String>| replace(backend, call, hint, None)),
+                get(move |backend, Path(hint): Path<String>, params| replace(backend, params, call, hint, None)),
             )
             .wrapped::<Option<Recovery>>(
-                &format!("/{name}/{{host}}/{{port}}"),
+                &format!("/{name}/{{host}}/{{port}}?{EXPECTED}"),
                 call.about(false),
-                get(move |backend, Path((host, port)): Path<(String, String)>| {
-                    replace(backend, call, pair(&host, &port), None)
+                get(move |backend, Path((host, port)): Path<(String, String)>, params| {
+                    replace(backend, params, call, pair(&host, &port), None)
                 }),
             )
             .wrapped::<Option<Recovery>>(
-                &format!("/{name}/{{hint}}/{{to}}/{{to_port}}"),
+                &format!("/{name}/{{hint}}/{{to}}/{{to_port}}?{EXPECTED}"),
                 call.about(true),
-                get(move |backend, Path((hint, to, port)): Path<(String, String, String)>| {
-                    replace(backend, call, hint, Some(pair(&to, &port)))
+                get(move |backend, Path((hint, to, port)): Path<(String, String, String)>, params| {
+                    replace(backend, params, call, hint, Some(pair(&to, &port)))
                 }),
             )
             .wrapped::<Option<Recovery>>(
-                &format!("/{name}/{{host}}/{{port}}/{{to}}/{{to_port}}"),
+                &format!("/{name}/{{host}}/{{port}}/{{to}}/{{to_port}}?{EXPECTED}"),
                 call.about(true),
-                get(move |backend, Path((host, port, to, to_port)): Path<(String, String, String, String)>| {
-                    replace(backend, call, pair(&host, &port), Some(pair(&to, &to_port)))
+                get(move |backend, Path((host, port, to, to_port)): Path<(String, String, String, String)>, params| {
+                    replace(backend, params, call, pair(&host, &port), Some(pair(&to, &to_port)))
                 }),
             );
     }
@@ -89,10 +95,17 @@ pub(super) fn routes() -> Table {
 }
 
 /// Replaces the primary, and responds with the recovery.
-async fn replace(State(backend): State<Backend>, call: Call, hint: String, to: Option<String>) -> ApiResult {
+async fn replace(
+    State(backend): State<Backend>,
+    Query(params): Parameters,
+    call: Call,
+    hint: String,
+    to: Option<String>,
+) -> ApiResult {
     let cluster = names::find_exact(&backend, &hint).await?;
+    let seen = check_seen(&cluster, call, &hint, params.get(EXPECTED).map(String::as_str));
     // Log the refusal, because no resource will record it.
-    let request = request(&cluster, call, to.as_deref()).inspect_err(|reason| {
+    let request = seen.and_then(|expected| request(&cluster, call, to.as_deref(), expected)).inspect_err(|reason| {
         tracing::info!(cluster = %cluster.key, call = call.name(), by = requested_by(), reason, "API call refused");
     })?;
     let record = backend.ask(&cluster.key, request).await?;
@@ -103,8 +116,34 @@ async fn replace(State(backend): State<Backend>, call: Call, hint: String, to: O
     Ok(success(message, record.map(|record| recovery::recovery(&cluster, &record))))
 }
 
+/// Refuses a call that was made for an earlier primary, and returns the primary that the client expects, if it names one.
+///
+/// orchestrator names a cluster after its primary, so a script that names the former primary has looked before the
+/// change. Only a graceful call may use that name, once the server is a replica: it is how scripts switch back.
+fn check_seen(cluster: &Cluster, call: Call, hint: &str, expected: Option<&str>) -> Result<Option<Expected>, String> {
+    let (snapshot, last) = (&cluster.picture.snapshot, cluster.picture.history.last.as_ref());
+    let expected =
+        expected.map(str::parse::<ServerAddr>).transpose().map_err(|error| format!("{EXPECTED}: {error}"))?;
+    let is_replica = |old: &ServerAddr| {
+        let seen = snapshot.servers.get(old).and_then(|state| state.answering());
+        seen.is_some_and(|seen| !seen.channels.is_empty())
+    };
+    let is_graceful = matches!(call, Call::Graceful | Call::GracefulAuto);
+    let named =
+        last.map(|last| &last.old_primary).filter(|old| NameMatch::of(hint, false, [*old]) == Some(NameMatch::Server));
+    let former = named.filter(|old| !(is_graceful && is_replica(old)));
+    let seen = Seen { primary: expected.clone().or_else(|| former.cloned()), epoch: None };
+    let refusal = seen.outdated(snapshot.primary.as_ref(), last);
+    refusal.map_or_else(|| Ok(expected.map(|primary| Expected::with_primary(primary.to_string()))), Err)
+}
+
 /// Returns the resource to create for a call, or the error with which orchestrator would refuse it.
-fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<ActionRequest, String> {
+fn request(
+    cluster: &Cluster,
+    call: Call,
+    to: Option<&str>,
+    expected: Option<Expected>,
+) -> Result<ActionRequest, String> {
     let failover = |candidate| ActionRequest::Failover(Box::new(forced(cluster, candidate)));
     match (call, to) {
         (Call::ForceFailover, None) => preconditions::force_failover(cluster).map(|()| failover(None)),
@@ -128,6 +167,7 @@ fn request(cluster: &Cluster, call: Call, to: Option<&str>) -> Result<ActionRequ
                 deadline: None,
                 reason: Some(requester_reason()),
                 requested_by: Some(requested_by()),
+                expected,
             })))
         }
     }

@@ -24,7 +24,7 @@ use super::{
     Change, MaintenanceRequest, Shared,
     cluster::restrictions,
     form::{ActionForm, PageAction},
-    plan::{Plan, Reason, Selection, check, check_failover, check_operation, choices, forced},
+    plan::{Plan, Reason, Selection, check, check_failover, check_operation, choices, forced, outdated, risks},
 };
 use crate::{
     core::model::id::ClusterKey,
@@ -34,7 +34,8 @@ use crate::{
         ui::Cluster,
     },
     v1alpha1::{
-        MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, MysqlRegistrationSpec, MysqlSwitchoverSpec,
+        Expected, MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, MysqlRegistrationSpec,
+        MysqlSwitchoverSpec,
         mysql_failover::{FORCED, FailoverCause, LostRole},
         mysql_operation::OperationAction,
         mysql_switchover::MAX_WRITE_BLOCK,
@@ -111,7 +112,9 @@ async fn plan(
     let key = ClusterKey { namespace, name };
     match shared.source.one(key).await {
         Some(cluster) => {
+            let form = form.expecting(Expected::of(&cluster.object));
             let mut plan = Plan { pods: cluster.pod_names(), ..planned(&shared, &cluster, &form).await };
+            plan.sentences.extend(risks(&cluster, &form));
             let hint = form.act.field().and_then(|field| gitops::hint(&cluster.object, field));
             plan.sentences.extend(hint);
             respond(&plan)
@@ -179,7 +182,8 @@ async fn planned<'a>(shared: &Shared, cluster: &'a Cluster, form: &'a ActionForm
         }
         PageAction::Acknowledge => {
             let sentences =
-                ["Acknowledging this failover ends its cooldown, which limits further automatic failovers.".to_owned()];
+                ["This ends the failover's cooldown. If its cause remains, another failover can follow at once."
+                    .to_owned()];
             plan(format!("Acknowledge {}", form.record), &sentences, "Acknowledge")
         }
         PageAction::Operate(offer) => {
@@ -207,7 +211,10 @@ async fn switchover<'a>(shared: &Shared, cluster: &'a Cluster, form: &'a ActionF
         Err(reason) => ("The switchover checks could not be run.".to_owned(), vec![check("checks", Some(reason), "")]),
     };
     let block = MAX_WRITE_BLOCK.as_ms() / 1000;
-    let taken_back = format!("Baton rolls the switchover back if writes are blocked for more than {block} s.");
+    let taken_back = format!(
+        "Writes pause, and open transactions are rolled back unless they use the proxy. If the new primary has not caught \
+         up after {block} s, the old one becomes writable again. A slow API server or promotion can prolong the pause."
+    );
     let primary = cluster.object.status.as_ref().and_then(|status| status.primary.as_deref());
     let choices = cluster.object.status.as_ref().map(|status| choices(status, primary, &form.server));
     let plan = Plan::new(form, title, &[sentences, taken_back], "Switch over");
@@ -229,6 +236,7 @@ fn switchover_spec(cluster: &Cluster, form: &ActionForm, dry_run: bool) -> Mysql
         deadline: None,
         reason: non_empty(&form.reason),
         requested_by: Some(requester()),
+        expected: form.expected(),
     }
 }
 
@@ -246,6 +254,9 @@ async fn act(
 
 /// Executes an action and returns a message that describes the result or the failure.
 async fn execute(shared: &Shared, cluster: &Cluster, form: &ActionForm) -> Result<String, String> {
+    if let Some(refusal) = outdated(cluster, form) {
+        return Err(refusal);
+    }
     let change = match form.act {
         PageAction::Switchover | PageAction::Failover | PageAction::Move | PageAction::Operate(_) => {
             let outcome = shared.source.ask(&cluster.key, request_of(cluster, form)).await?;
@@ -327,6 +338,7 @@ fn failover(cluster: &Cluster, form: &ActionForm) -> MysqlFailoverSpec {
         candidate: non_empty(&form.server),
         skip_hooks: false,
         gone_servers: Vec::new(),
+        expected: form.expected(),
     }
 }
 
@@ -349,6 +361,7 @@ fn operation(cluster: &Cluster, form: &ActionForm, action: OperationAction) -> M
         delay: None,
         reason: non_empty(&form.reason),
         requested_by: Some(requester()),
+        expected: form.expected(),
     }
 }
 

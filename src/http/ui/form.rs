@@ -3,6 +3,7 @@
 use serde::Deserialize;
 
 use super::operations::{self, Offer};
+use crate::v1alpha1::Expected;
 
 /// An action that the page offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -56,4 +57,28 @@ pub(super) struct ActionForm {
     pub(super) reason: String,
     #[serde(default)]
     pub(super) minutes: String,
+    /// Primary that the plan showed.
+    #[serde(default)]
+    pub(super) primary: String,
+    /// Epoch at the time of the plan.
+    #[serde(default)]
+    pub(super) epoch: String,
+}
+
+impl ActionForm {
+    /// Returns the state of the cluster that the user has confirmed the action for.
+    pub(super) fn expected(&self) -> Option<Expected> {
+        let primary = Some(self.primary.clone()).filter(|primary| !primary.is_empty());
+        Some(Expected { primary, epoch: Some(self.epoch.parse().ok()?) })
+    }
+
+    /// Returns the form with another state of the cluster.
+    pub(super) fn expecting(self, expected: Option<Expected>) -> Self {
+        let (primary, epoch) = expected.map(|expected| (expected.primary, expected.epoch)).unwrap_or_default();
+        Self {
+            primary: primary.unwrap_or_default(),
+            epoch: epoch.map(|epoch| epoch.to_string()).unwrap_or_default(),
+            ..self
+        }
+    }
 }

@@ -3,16 +3,20 @@
 use std::time::Duration;
 
 use askama::Template;
-use baton_client::render::{
-    cluster::{condition, verdict},
-    operation::wanted,
-    pods::PodNames,
+use baton_client::{
+    records::seen::stated,
+    render::{
+        cluster::{condition, verdict},
+        operation::wanted,
+        pods::PodNames,
+    },
 };
 use tokio::time::{Instant, sleep};
 
 use super::{
     Shared,
     form::{ActionForm, PageAction},
+    risk::{self, Effect},
     text::to_html,
 };
 use crate::{
@@ -26,7 +30,7 @@ use crate::{
     http::ui::Cluster,
     v1alpha1::{
         MysqlClusterStatus, MysqlFailoverSpec, MysqlOperationSpec, mysql_cluster::ServerStatus,
-        mysql_switchover::CheckStatus,
+        mysql_operation::OperationAction, mysql_switchover::CheckStatus,
     },
 };
 
@@ -144,6 +148,34 @@ pub(super) fn forced(cluster: &Cluster, primary: &str, to: &str) -> Vec<String> 
     [Some(state), Some(plan), ready].into_iter().flatten().collect()
 }
 
+/// Describes what the action puts at risk, beyond its own description.
+pub(super) fn risks(cluster: &Cluster, form: &ActionForm) -> Vec<String> {
+    let Some((state, server)) = cluster.picture.as_ref().zip(form.server.parse::<ServerAddr>().ok()) else {
+        return Vec::new();
+    };
+    let effect = match form.act {
+        PageAction::Maintain => Effect::Maintenance,
+        PageAction::Move if !form.source.is_empty() && form.source != form.primary => Effect::Moved,
+        PageAction::Operate(offer) => match offer.action {
+            OperationAction::StopReplica | OperationAction::Detach => Effect::Stopped,
+            OperationAction::Regroup => Effect::Regrouped,
+            _ => return Vec::new(),
+        },
+        _ => return Vec::new(),
+    };
+    risk::risks(state, &server, effect)
+}
+
+/// Returns the refusal of an action whose plan showed another primary. The operator checks that again for the actions
+/// that create a resource.
+pub(super) fn outdated(cluster: &Cluster, form: &ActionForm) -> Option<String> {
+    let is_for_any_primary = matches!(form.act, PageAction::Pause | PageAction::Resume | PageAction::Acknowledge);
+    let expected = form.expected().filter(|_| !is_for_any_primary)?;
+    let primary = cluster.object.status.as_ref().and_then(|status| status.primary.as_ref()?.parse().ok());
+    let last = cluster.picture.as_ref().and_then(|state| state.history.last.as_ref());
+    stated(&expected).map_or_else(Some, |seen| seen.outdated(primary.as_ref(), last))
+}
+
 /// Builds a check result. `objection` is the reason why the check failed, and `fine` is the detail to show if it
 /// passed.
 pub(super) fn check(name: &str, objection: Option<String>, fine: &str) -> CheckStatus {
@@ -203,18 +235,7 @@ pub(super) async fn check_failover(shared: &Shared, cluster: &Cluster, spec: &My
         (Ok(server), Ok(candidate)) => (server, candidate),
         (Err(error), _) | (_, Err(error)) => return check("failover", Some(error.to_string()), ""),
     };
-    let request = Request {
-        record: cluster.key.name.clone(),
-        uid: String::new(),
-        server,
-        candidate,
-        reason: String::new(),
-        requested_by: String::new(),
-        skip_hooks: spec.skip_hooks,
-        gone: Vec::new(),
-        problem: None,
-        switchover: None,
-    };
+    let request = Request { server, candidate, ..Request::default() };
     let evaluate = |ClusterState { snapshot, policy, .. }: &ClusterState, open: Duration| {
         let open_ms = u64::try_from(open.as_millis()).unwrap_or(u64::MAX);
         match answer(&request, open_ms, snapshot, policy, &analyse(snapshot, policy)) {

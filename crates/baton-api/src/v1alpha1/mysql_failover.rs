@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub use status::MysqlFailoverStatus;
 
-use super::{ANNOTATION_ACKNOWLEDGED_BY, LABEL_FIRST_START};
+use super::{ANNOTATION_ACKNOWLEDGED_BY, Expected, LABEL_FIRST_START};
 
 /// Value of `spec.cause.analysis` for a failover that a user forces.
 pub const FORCED: &str = "Forced";
@@ -94,6 +94,11 @@ pub struct MysqlFailoverSpec {
         )
     )]
     pub gone_servers: Vec<String>,
+
+    /// State of the cluster that you saw. The forced failover is refused if the primary has changed since. Default: the primary at
+    /// the creation of this object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<Expected>,
 }
 
 impl MysqlFailover {

@@ -5,7 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{common::Duration, mysql_failover::status::StepStatus};
+use super::{Expected, common::Duration, mysql_failover::status::StepStatus};
 
 /// The requested operation and its target server. Immutable.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -91,6 +91,11 @@ pub struct MysqlOperationSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub requested_by: Option<String>,
+
+    /// State of the cluster that you saw. The operation is refused if the primary has changed since. Default: the primary at
+    /// the creation of this object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<Expected>,
 }
 
 /// A replication operation on one server.

@@ -5,7 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{common::Duration, mysql_failover::status::HookStatus};
+use super::{Expected, common::Duration, mysql_failover::status::HookStatus};
 
 /// Default of `maxWriteBlock`. It is long enough for a busy cluster to switch over, and short enough for its clients to
 /// tolerate.
@@ -60,7 +60,8 @@ pub struct MysqlSwitchoverSpec {
     pub dry_run: bool,
 
     /// Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
-    /// makes the old primary writable again. Up to 10s of waiting for a slow API server do not count. Default: 3s.
+    /// makes the old primary writable again. Up to 10s of waiting for a slow API server do not count, nor does making the
+    /// new primary writable. Default: 3s.
     #[serde(default = "max_write_block")]
     pub max_write_block: Duration,
 
@@ -82,6 +83,11 @@ pub struct MysqlSwitchoverSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub requested_by: Option<String>,
+
+    /// State of the cluster that you saw. The switchover is refused if the primary has changed since. Default: the primary at
+    /// the creation of this object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<Expected>,
 }
 
 fn max_write_block() -> Duration {

@@ -25,7 +25,10 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
-use super::translate::{phase_name, read_phase, recovery_of};
+use super::{
+    seen::seen,
+    translate::{phase_name, read_phase, recovery_of},
+};
 use crate::restored;
 
 /// Maximum length of an accepted loss, in bytes. The cache cuts longer annotations, which could change their meaning.
@@ -96,7 +99,7 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
     // An invalid value makes the request invalid. It is still listed, so that it is refused as a guided recovery.
     let accepted = |record: &&MysqlFailover| Some((record.uid()?, accepted_loss(record)?.unwrap_or_default()));
     let accepted_losses = waiting.iter().filter_map(accepted).collect();
-    let requests = waiting.into_iter().filter_map(request).collect();
+    let requests = waiting.into_iter().filter_map(|record| request(record, records)).collect();
     let mut history = History { requests, accepted_losses, ..History::default() };
     for record in own {
         let Some(phase) = phase(record) else { continue };
@@ -210,7 +213,7 @@ pub fn parse_accepted_loss(text: &str) -> Result<GtidSet, String> {
 
 /// Converts a `MysqlFailover` that has not started into a user's failover request. Returns `None` if Baton created the
 /// object and has yet to write its status.
-fn request(record: &MysqlFailover) -> Option<Request> {
+fn request(record: &MysqlFailover, records: &[MysqlFailover]) -> Option<Request> {
     if made_by_baton(record) {
         return None;
     }
@@ -224,6 +227,8 @@ fn request(record: &MysqlFailover) -> Option<Request> {
         )
     });
     problem = problem.or_else(|| accepted_loss(record)?.err()).or_else(|| restored::refusal(record));
+    let seen = seen(record, record.spec.expected.as_ref(), (&record.spec.cluster_name, records));
+    problem = problem.or_else(|| seen.clone().err());
     let mut read = |field: &str, text: &Option<String>| {
         let addr = text.as_deref().map(str::parse::<ServerAddr>).transpose();
         addr.map_err(|error| problem = Some(format!("{field}: {error}"))).ok().flatten()
@@ -237,6 +242,7 @@ fn request(record: &MysqlFailover) -> Option<Request> {
         record: record.name_any(),
         uid: record.uid().unwrap_or_default(),
         server,
+        seen: seen.unwrap_or_default(),
         candidate,
         reason: cause.reason.clone().unwrap_or_default(),
         skip_hooks: record.spec.skip_hooks,

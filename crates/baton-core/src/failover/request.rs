@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     candidate::{self, NoCandidate, SelectionInput},
     recovery::Verdict,
+    seen::Seen,
     switchover::{self, Checked, SwitchoverOptions},
 };
 use crate::{
@@ -29,14 +30,16 @@ pub(super) const DIAGNOSIS_WAIT_MS: u64 = 5000;
 pub(super) const REFUSAL_DELAY_MS: u64 = 2000;
 
 /// A user's request for a failover or switchover.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Request {
     /// Name of the Kubernetes object that requests the failover or switchover.
     pub record: String,
     /// UID of the Kubernetes object that requests the failover or switchover.
     pub uid: String,
-    /// The server to replace. `None` means the current primary.
+    /// The server that a failover is to replace. `None` means the current primary.
     pub server: Option<ServerAddr>,
+    /// The state for which the request was made.
+    pub seen: Seen,
     /// The server to promote. If `None`, the promotion rules choose it.
     pub candidate: Option<ServerAddr>,
     /// The reason that the user gave.
@@ -78,10 +81,6 @@ pub enum Answer {
 #[must_use]
 pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Answer {
     if let Some((options, None)) = request.switchover.map(|options| (options, &request.problem)) {
-        let other = |server: &&ServerAddr| snapshot.primary.as_ref().is_some_and(|primary| primary != *server);
-        if let Some(server) = request.server.as_ref().filter(other) {
-            return Answer::Refuse(format!("{server} is no longer the primary"));
-        }
         if to_move(request, snapshot, policy).is_some() {
             return Answer::Wait;
         }

@@ -14,7 +14,10 @@ use self::goal::Context;
 pub use self::reset::Kept;
 use super::housekeeping::PlannedAction;
 use crate::{
-    failover::recovery::{Outcome, Recovery, StepRecord},
+    failover::{
+        recovery::{Outcome, Recovery, StepRecord},
+        seen::Seen,
+    },
     model::{
         action::{Action, ActionError},
         id::ServerAddr,
@@ -93,8 +96,8 @@ pub struct Operation {
     pub wanted: Result<(ServerAddr, Task), String>,
     /// Whether the status shows that the operation has been started, possibly by another leader.
     pub begun: bool,
-    /// Time at which the operation was requested, in Unix milliseconds.
-    pub asked_ms: u64,
+    /// The state for which the operation was requested.
+    pub seen: Seen,
     /// The server UUID and GTID set that were persisted before `ResetErrant` cleared `gtid_executed`.
     pub kept: Option<Kept>,
 }
@@ -103,7 +106,7 @@ impl Operation {
     /// Creates an operation that has not started and has no `MysqlOperation` object behind it.
     #[must_use]
     pub fn new(name: String, uid: String, server: ServerAddr, task: Task) -> Self {
-        Self { name, uid, wanted: Ok((server, task)), begun: false, asked_ms: 0, kept: None }
+        Self { name, uid, wanted: Ok((server, task)), begun: false, seen: Seen::default(), kept: None }
     }
 }
 
@@ -163,7 +166,7 @@ pub fn first_step(
     };
     let topology = Topology::of(snapshot);
     let requested = Operation::new(String::new(), String::new(), server.clone(), task.clone());
-    let mut progress = OperationRun::new(Operation { asked_ms: u64::MAX, ..requested }, snapshot.at);
+    let mut progress = OperationRun::new(requested, snapshot.at);
     let cx = Context { snapshot, topology: &topology, policy, last, primary, server };
     match cx.next(task, &mut progress).unwrap_or_else(|next| next) {
         // The primary is made writable by a recovery, so there is no action to return.
@@ -295,6 +298,13 @@ impl OperationRun {
         let probed_since = |from: Mono| answering().all(|seen| seen.began() >= from);
         let next = match self.operation.wanted.clone() {
             Err(problem) => Next::Never(problem),
+            // An operation that has begun is completed, unless it could stop the writes of a new primary.
+            Ok((_, task))
+                if (!self.begun() || task == Task::SetReadOnly)
+                    && let Some(refusal) = self.operation.seen.outdated(snapshot.primary.as_ref(), last) =>
+            {
+                Next::Never(refusal)
+            }
             // Older probes would miss a change that the user made just before requesting the operation.
             Ok(_) if !probed_since(self.since) => {
                 Next::Wait("not every server has been probed since the operation was requested".to_owned())

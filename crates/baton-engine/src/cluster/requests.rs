@@ -25,6 +25,12 @@ impl<W: ClusterPorts> Cluster<W> {
         first.filter(|(request, _)| request.switchover.is_none() || !busy())
     }
 
+    /// Marks the requests that were made for an earlier primary, so that they are refused.
+    pub(super) fn expire_outdated_requests(&mut self) {
+        let settled = (!self.has_unfinished_recovery()).then_some((self.snapshot.primary.as_ref(), self.epoch()));
+        self.requests.expire_outdated(settled, self.history.last.as_ref());
+    }
+
     /// Refuses a switchover whose deadline has passed while it waited for a partly done `MysqlOperation`.
     pub(super) fn refuse_expired_switchover(&mut self, now: Mono) {
         let Some(operation) = self.operations.partly_done() else { return };
@@ -180,20 +186,15 @@ impl<W: ClusterPorts> Cluster<W> {
         (from, to): (&ServerAddr, &ServerAddr),
         options: SwitchoverOptions,
     ) {
-        if self.snapshot.primary.as_ref() != Some(from) {
-            // The primary was replaced while a hook was running. The request was not meant for the new primary.
-            return self.refuse_taken(request.clone(), format!("{from} is no longer the primary"));
-        }
+        let outdated = request.seen.outdated(self.snapshot.primary.as_ref(), self.history.last.as_ref()).is_some();
         // A write of the semi-sync membership would make the switchover lose its epoch.
         let busy = !self.recovery.is_idle() || self.history.unfinished.is_some() || self.snapshot.ledger.writing;
         let partly_done = self.operations.partly_done().is_some();
         // Check again. The cluster may have changed while the checks were persisted, for example by another switchover.
         let rechecked = switchover::check(Some(to), &self.snapshot, &self.desired.policy);
-        if busy || partly_done || rechecked.as_ref().and_then(Checked::servers) != Some((from, to)) {
-            // Requeue the switchover request, so that it is checked again and refused with the reason. Pin it to this
-            // primary, because it was not meant for a later one. Extend its deadline, because the hooks may have used
-            // up all its time.
-            self.requests.pin_to_primary(&request.uid, from);
+        if outdated || busy || partly_done || rechecked.as_ref().and_then(Checked::servers) != Some((from, to)) {
+            // Requeue the switchover request, so that it is checked again and refused with the reason. Extend its deadline,
+            // because the hooks may have used up all its time.
             self.requests.extend_deadline(&request.uid, now);
             self.requests.retry_later(&request.uid, now);
             return;

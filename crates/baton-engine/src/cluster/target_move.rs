@@ -48,8 +48,7 @@ impl<W: ClusterPorts> Cluster<W> {
     /// Returns the move that makes the next switchover's target a direct replica of the primary, if one is needed.
     pub(super) fn plan_target_move(&mut self, now: Mono) -> Option<TargetMove> {
         let (request, _) = self.requests.first(now)?;
-        let other_primary = request.server.is_some() && request.server != self.snapshot.primary;
-        if request.problem.is_some() || other_primary {
+        if request.problem.is_some() {
             // The switchover request is about to be refused, so its target is not moved.
             return None;
         }
@@ -60,9 +59,6 @@ impl<W: ClusterPorts> Cluster<W> {
             // purpose.
             self.refuse_unmoved(&uid, "the server was already moved once for this switchover");
             return None;
-        }
-        if let Some(primary) = &self.snapshot.primary {
-            self.requests.pin_to_primary(&uid, primary);
         }
         tracing::info!(
             cluster = %self.key,

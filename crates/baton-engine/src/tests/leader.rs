@@ -261,6 +261,7 @@ fn request() -> Request {
         candidate: None,
         reason: "a drill".to_owned(),
         skip_hooks: false,
+        seen: Default::default(),
         gone: Vec::new(),
         problem: None,
         switchover: None,

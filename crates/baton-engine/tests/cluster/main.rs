@@ -252,6 +252,7 @@ fn request(candidate: Option<ServerAddr>, switchover: Option<SwitchoverOptions>)
         candidate,
         reason: "a drill".to_owned(),
         skip_hooks: false,
+        seen: Default::default(),
         gone: Vec::new(),
         problem: None,
         switchover,
@@ -290,8 +291,14 @@ async fn moved_for_a_switchover() -> Task {
 async fn switchover_waits_for_a_partly_done_operation_until_its_deadline() {
     for (patience_ms, begins) in [(1000, false), (20_000, true)] {
         let wanted = Ok((addr("below"), operation::Task::Relocate(None)));
-        let asked =
-            Operation { name: "move".to_owned(), uid: "2".to_owned(), wanted, begun: false, asked_ms: 0, kept: None };
+        let asked = Operation {
+            name: "move".to_owned(),
+            uid: "2".to_owned(),
+            wanted,
+            begun: false,
+            seen: Default::default(),
+            kept: None,
+        };
         let mut task = moved_for(|history| history.operations = Some(vec![asked])).await;
         task.history.send_modify(|history| history.requests = vec![request(None, Some(options(patience_ms)))]);
         task.look(20).await;

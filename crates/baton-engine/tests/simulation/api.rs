@@ -159,6 +159,7 @@ impl Api {
             candidate,
             reason: "a drill".to_owned(),
             skip_hooks: false,
+            seen: Default::default(),
             gone: Vec::new(),
             problem: None,
             switchover,

@@ -259,6 +259,9 @@ impl From<Status> for status::StatusArgs {
 pub(super) struct Switchover {
     /// Name of the MysqlCluster.
     cluster: String,
+    /// Primary to replace, as a pod name, host or host:port. The request is refused if another server is the primary.
+    #[arg(long, value_name = "SERVER")]
+    from: Option<String>,
     /// Server to promote, as a pod name, host or host:port. Default: the replica that a failover would promote.
     #[arg(long, value_name = "SERVER")]
     to: Option<String>,
@@ -286,6 +289,7 @@ impl From<Switchover> for switchover::SwitchoverArgs {
             wait: args.progress.wait(),
             output: args.print.output(),
             cluster: args.cluster,
+            from: args.from,
             to: args.to,
             dry_run: args.dry_run,
             reason: args.reason,
@@ -302,6 +306,9 @@ pub(super) struct Failover {
     /// Reason to record for the failover.
     #[arg(long)]
     reason: String,
+    /// Primary to replace, as a pod name, host or host:port. The request is refused if another server is the primary.
+    #[arg(long, value_name = "SERVER")]
+    from: Option<String>,
     /// Server to promote, as a pod name, host or host:port. Default: Baton chooses.
     #[arg(long, value_name = "SERVER")]
     candidate: Option<String>,
@@ -328,6 +335,7 @@ impl From<Failover> for failover::FailoverArgs {
             output: args.print.output(),
             cluster: args.cluster,
             reason: args.reason,
+            from: args.from,
             candidate: args.candidate,
             gone: args.gone,
             skip_hooks: args.skip_hooks,

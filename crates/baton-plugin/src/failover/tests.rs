@@ -14,6 +14,7 @@ fn args() -> FailoverArgs {
     FailoverArgs {
         cluster: "shop".to_owned(),
         reason: "failing disk".to_owned(),
+        from: None,
         candidate: None,
         gone: Vec::new(),
         skip_hooks: true,
@@ -82,4 +83,6 @@ async fn failover_is_created_only_after_confirmation() {
     assert_eq!((&created["spec"]["cause"], &created["spec"]["skipHooks"]), (&cause, &json!(true)));
     assert_eq!(created["metadata"]["ownerReferences"][0]["uid"], "u", "the record must not outlive its cluster");
     assert_eq!(created["spec"]["goneServers"], json!(["db-3:3306"]));
+    let shown = &healthy()["status"];
+    assert_eq!(created["spec"]["expected"], json!({ "primary": shown["primary"], "epoch": shown["epoch"] }));
 }

@@ -122,6 +122,7 @@ async fn run(command: &str, session: &mut Session, output: Output, folder: &Temp
             let (to, max_write_block, not_before, reason) = (None, None, None, Some(reason));
             let args = switchover::SwitchoverArgs {
                 cluster,
+                from: None,
                 to,
                 dry_run: false,
                 reason,
@@ -134,8 +135,17 @@ async fn run(command: &str, session: &mut Session, output: Output, folder: &Temp
         }
         _ => {
             let (candidate, gone) = (None, Vec::new());
-            let args =
-                failover::FailoverArgs { cluster, reason, candidate, gone, skip_hooks: false, yes: true, wait, output };
+            let args = failover::FailoverArgs {
+                cluster,
+                reason,
+                from: None,
+                candidate,
+                gone,
+                skip_hooks: false,
+                yes: true,
+                wait,
+                output,
+            };
             failover::run(session, &args).await
         }
     };

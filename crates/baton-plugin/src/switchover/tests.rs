@@ -16,6 +16,7 @@ const NAME: &str = "shop-switchover-00003";
 fn args() -> SwitchoverArgs {
     SwitchoverArgs {
         cluster: "shop".to_owned(),
+        from: None,
         to: Some("db-2".to_owned()),
         dry_run: false,
         reason: Some("replace a disk".to_owned()),

@@ -132,7 +132,7 @@ impl StatusReporter {
             self.route(routing.as_ref(), view.as_ref(), engine).await;
             // Delete old MysqlFailover records only after every MysqlSwitchover shows its outcome. An unfinished
             // switchover whose record is gone would be started again.
-            if self.sync_switchovers(resources).await {
+            if self.sync_switchovers(resources, view.as_ref()).await {
                 self.collector.collect(resources).await;
             }
             let refusal = resources.refusal.as_ref().filter(|_| engine.is_none()).map(|refusal| &refusal.problem);
@@ -341,13 +341,14 @@ impl StatusReporter {
 
     /// Copies the progress of MysqlFailover records into the status of their MysqlSwitchover objects. Returns false if
     /// a write failed.
-    async fn sync_switchovers(&mut self, resources: &ClusterResources) -> bool {
+    async fn sync_switchovers(&mut self, resources: &ClusterResources, view: Option<&ClusterView>) -> bool {
         let now = &resources.objects;
         if self.synced.as_ref().is_some_and(|before| before.same(now)) {
             return true;
         }
         let switchovers = Switchovers::new(&self.shared.client, &self.key.namespace);
-        match switchovers.follow(&now.switchovers, &now.records).await {
+        let primary = view.filter(|view| view.recovering.is_none()).and_then(|view| view.primary.as_ref());
+        match switchovers.follow(&now.switchovers, &now.records, primary).await {
             Ok(()) => self.synced = Some(now.clone()),
             Err(error) => {
                 tracing::warn!(cluster = %self.key, %error, "failed to update the status of a MysqlSwitchover; retrying");

@@ -64,6 +64,7 @@ fn new_record(key: &ClusterKey, cluster: &StoredCluster, name: &str, recovery: &
         candidate: None,
         skip_hooks: false,
         gone_servers: Vec::new(),
+        expected: None,
     };
     let mut record = MysqlFailover::new(name, spec);
     record.metadata = ObjectMeta {

@@ -69,7 +69,7 @@ async fn unparsable_switchover_affects_neither_the_list_nor_a_dry_run() {
     .unwrap();
     let found = Checked { from: Some(addr("p")), to: Some(addr("r1")), checks: Vec::new(), waits: false };
     let switchovers = Switchovers::new(&server.client(), "default");
-    switchovers.checked(&request(&requested, Timestamp::now()), &found).await.unwrap();
+    switchovers.checked(&request(&requested, &[], Timestamp::now()), &found).await.unwrap();
     assert_eq!(server.object("mysqlswitchovers", "default", "dry").unwrap()["status"]["phase"], "Succeeded");
     let found = switchovers.all().await.unwrap();
     assert_eq!(found.iter().map(ResourceExt::name_any).collect::<Vec<_>>(), ["dry"]);
@@ -105,13 +105,15 @@ async fn status_reports_why_a_switchover_is_pending_and_its_hook_results() {
     .unwrap();
     let switchovers = Switchovers::new(&server.client(), "default");
     let stored = || server.object("mysqlswitchovers", "default", "tonight").unwrap()["status"].clone();
-    switchovers.follow(std::slice::from_ref(&requested), &[]).await.unwrap();
+    switchovers.follow(std::slice::from_ref(&requested), &[], Some(&"db-1:3306".parse().unwrap())).await.unwrap();
+    let pinned = serde_json::from_value(server.object("mysqlswitchovers", "default", "tonight").unwrap()).unwrap();
+    assert_eq!(request(&pinned, &[], Timestamp::now()).seen.primary, "db-1:3306".parse().ok());
     assert_eq!(
         (&stored()["phase"], &stored()["message"]),
         (&json!("Pending"), &json!("scheduled to start at 2030-01-01T00:00:00Z (spec.notBefore)"))
     );
 
-    let wanted = request(&requested, Timestamp::now());
+    let wanted = request(&requested, &[], Timestamp::now());
     let lags = Checked { waits: true, ..Checked::refused("TargetCaughtUp", "it lags") };
     switchovers.checked(&wanted, &lags).await.unwrap();
     assert_eq!((&stored()["phase"], &stored()["message"]), (&json!("Pending"), &json!("it lags")));
@@ -146,7 +148,8 @@ fn invalid_target_and_expired_deadline_fail_separate_checks() {
     ] {
         let requested = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
             "metadata": { "name": "a" }, "spec": { "clusterName": "shop", "to": to, "deadline": deadline } });
-        let requested = request(&serde_json::from_value(requested).unwrap(), "2026-12-20T10:00:00Z".parse().unwrap());
+        let requested =
+            request(&serde_json::from_value(requested).unwrap(), &[], "2026-12-20T10:00:00Z".parse().unwrap());
         assert_eq!(requested.problem.map(|(check, _)| check), failed);
     }
 }

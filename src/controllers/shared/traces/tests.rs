@@ -66,6 +66,7 @@ fn record() -> MysqlFailover {
         candidate: None,
         skip_hooks: false,
         gone_servers: Vec::new(),
+        expected: None,
     };
     let mut record = MysqlFailover::new(&recovery.record, spec);
     record.metadata.uid = Some("0b7e0a6c-5f3d-4f0e-9d5c-2f1f7b8a9c01".to_owned());

@@ -57,6 +57,22 @@ async fn accepted_calls_become_a_switchover_or_a_failover() {
 }
 
 #[tokio::test]
+async fn call_for_an_earlier_primary_is_refused() {
+    let mut shop = cluster("shop", &mut snapshot::Cluster::primary_and_replicas(2));
+    let last = crate::core::testing::record::recovery(7, "operator", &addr("r1"));
+    Arc::make_mut(&mut shop.picture).history.last = Some(last);
+    let backend = FakeBackend::new(vec![shop]);
+    let changed = "the request is for the primary r1:3306, but the primary is p:3306";
+    assert_refused(&backend, "force-master-failover/r1/3306", changed).await;
+    assert_refused(&backend, "graceful-master-takeover-auto/shop?expectedPrimary=r1:3306", changed).await;
+    assert_refused(&backend, "force-master-failover/shop?expectedPrimary=", "expectedPrimary").await;
+    let carried = "expected: Some(Expected { primary: Some(\"p:3306\")";
+    assert_requests(&backend, "force-master-failover/r2/3306", carried).await;
+    assert_requests(&backend, "graceful-master-takeover-auto/shop?expectedPrimary=p:3306", carried).await;
+    assert_requests(&backend, "graceful-master-takeover/r1/3306/r1/3306", "to: Some(\"r1:3306\")").await;
+}
+
+#[tokio::test]
 async fn graceful_takeover_without_a_target_needs_a_single_replica() {
     let text = "GracefulMasterTakeover: target instance not indicated, auto=false, and master p:3306 has 2 replicas";
     for path in ["graceful-master-takeover/shop", "graceful-master-takeover/p/3306", "graceful-master-takeover/shop/"] {

@@ -201,6 +201,7 @@ fn request_begins_on_fresh_probes_and_only_within_the_accepted_loss() {
         reason: "split brain".to_owned(),
         requested_by: String::new(),
         skip_hooks: false,
+        seen: Default::default(),
         gone: vec![addr("p")],
         problem: None,
         switchover: None,

@@ -74,7 +74,7 @@ impl<'a> Context<'a> {
             Task::StartReplica => start(addr, seen()?, progress.acted),
             Task::StopReplica => self.stop(addr, seen()?),
             Task::RestartReplica => restart(addr, seen()?, progress.acted),
-            Task::SetReadOnly => self.set_read_only(addr, seen()?, progress.operation.asked_ms),
+            Task::SetReadOnly => self.set_read_only(addr, seen()?),
             // Do not call `seen()`, which rejects a fenced server. A primary that was left fenced can be made writable
             // too.
             Task::SetWritable => self.set_writable(addr, progress),
@@ -180,15 +180,9 @@ impl<'a> Context<'a> {
         }
     }
 
-    fn set_read_only(&self, addr: &ServerAddr, seen: &Observation, asked_ms: u64) -> Next {
-        // A recovery that this process has just run has no start time yet. Treat it as newer than the `MysqlOperation`.
-        let since = |last: &Recovery| last.began_ms.is_none_or(|began_ms| began_ms >= asked_ms);
-        let promoted = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(addr);
+    fn set_read_only(&self, addr: &ServerAddr, seen: &Observation) -> Next {
         match () {
             () if seen.settings.closed() => done(),
-            () if addr == self.primary.0 && self.last.filter(promoted).is_some_and(since) => {
-                refuse("the server was promoted to primary after the operation was requested")
-            }
             () if addr == self.primary.0 && self.policy.failover.read_only == ReadOnlyPrimary::Automatic => {
                 refuse("Baton would make the primary writable again, because failover.readOnlyPrimary is Automatic")
             }

@@ -204,14 +204,20 @@ fn compared(cluster: &mut Cluster, mut progress: OperationRun, last: &Recovery) 
 }
 
 #[test]
-fn set_read_only_is_refused_if_the_server_was_promoted_after_the_request() {
+fn operation_is_refused_if_the_primary_has_changed_since_the_request() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.advance(200);
-    let mut requested = progress("p", Task::SetReadOnly);
-    requested.operation.asked_ms = 5_000;
-    let after = compared(&mut cluster, requested.clone(), &failover("r1", "p", 6_000));
-    assert_eq!(after, "the server was promoted to primary after the operation was requested");
-    assert_eq!(compared(&mut cluster, requested, &failover("r1", "p", 4_000)), "SetReadOnly");
+    let mut result = |server, task, epoch, begun| {
+        let mut requested = progress(server, task);
+        (requested.operation.seen.epoch, requested.operation.begun) = (Some(crate::model::id::Epoch(epoch)), begun);
+        requested.recorded = false;
+        compared(&mut cluster, requested, &failover("r1", "p", 6_000))
+    };
+    let changed = "the primary has changed since the request was made: p:3306 replaced r1:3306";
+    assert!(result("r1", Task::FlushBinaryLogs(None), 6, false).starts_with(changed));
+    assert!(!result("r1", Task::FlushBinaryLogs(None), 6, true).starts_with(changed), "it may be partly done");
+    assert!(result("p", Task::SetReadOnly, 6, true).starts_with(changed));
+    assert_eq!(result("p", Task::SetReadOnly, 7, false), "SetReadOnly");
 }
 
 /// After the injection the old primary would rejoin, and its differing rows would go unnoticed.
