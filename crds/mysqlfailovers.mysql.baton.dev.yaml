@@ -128,6 +128,35 @@ spec:
                     must consist of lower-case letters, digits, dashes and dots, with a letter or
                     digit at each end
                   rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+              expected:
+                description: |-
+                  State of the cluster that you saw. The forced failover is refused if the primary has changed since. Default: the primary at
+                  the creation of this object.
+                properties:
+                  epoch:
+                    description: >-
+                      Value of status.epoch. The request is refused if a server was promoted in a
+                      later epoch.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  primary:
+                    description: >-
+                      Value of status.primary, as host:port. The request is refused if another server
+                      is the primary.
+                    maxLength: 262
+                    minLength: 3
+                    pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be an address with a port, as in the cluster's status.servers, such as
+                        db-1:3306 or [2001:db8::1]:3306
+                      rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
+                type: object
+                x-kubernetes-validations:
+                - message: set primary or epoch, or omit expected
+                  rule: has(self.primary) || has(self.epoch)
               goneServers:
                 description: |-
                   Servers that you declare permanently lost in a forced failover, as host:port. Baton assumes that they will never

@@ -1829,6 +1829,7 @@ paths:
       operationId: force-master-failover_hint
       parameters:
       - $ref: "#/components/parameters/hint"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -1854,6 +1855,7 @@ paths:
       - $ref: "#/components/parameters/hint"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -1878,6 +1880,7 @@ paths:
       parameters:
       - $ref: "#/components/parameters/host"
       - $ref: "#/components/parameters/port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -1904,6 +1907,7 @@ paths:
       - $ref: "#/components/parameters/port"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -1927,6 +1931,7 @@ paths:
       operationId: force-master-takeover_hint
       parameters:
       - $ref: "#/components/parameters/hint"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -1952,6 +1957,7 @@ paths:
       - $ref: "#/components/parameters/hint"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -1976,6 +1982,7 @@ paths:
       parameters:
       - $ref: "#/components/parameters/host"
       - $ref: "#/components/parameters/port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2002,6 +2009,7 @@ paths:
       - $ref: "#/components/parameters/port"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2089,6 +2097,7 @@ paths:
       operationId: graceful-master-takeover-auto_hint
       parameters:
       - $ref: "#/components/parameters/hint"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2114,6 +2123,7 @@ paths:
       - $ref: "#/components/parameters/hint"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2138,6 +2148,7 @@ paths:
       parameters:
       - $ref: "#/components/parameters/host"
       - $ref: "#/components/parameters/port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2164,6 +2175,7 @@ paths:
       - $ref: "#/components/parameters/port"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2187,6 +2199,7 @@ paths:
       operationId: graceful-master-takeover_hint
       parameters:
       - $ref: "#/components/parameters/hint"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2212,6 +2225,7 @@ paths:
       - $ref: "#/components/parameters/hint"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2236,6 +2250,7 @@ paths:
       parameters:
       - $ref: "#/components/parameters/host"
       - $ref: "#/components/parameters/port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:
@@ -2262,6 +2277,7 @@ paths:
       - $ref: "#/components/parameters/port"
       - $ref: "#/components/parameters/to"
       - $ref: "#/components/parameters/to_port"
+      - $ref: "#/components/parameters/expectedPrimary"
       responses:
         "200":
           content:

@@ -80,11 +80,41 @@ spec:
                 default: false
                 description: "If true, Baton only runs the checks and changes nothing. Default: false."
                 type: boolean
+              expected:
+                description: |-
+                  State of the cluster that you saw. The switchover is refused if the primary has changed since. Default: the primary at
+                  the creation of this object.
+                properties:
+                  epoch:
+                    description: >-
+                      Value of status.epoch. The request is refused if a server was promoted in a
+                      later epoch.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  primary:
+                    description: >-
+                      Value of status.primary, as host:port. The request is refused if another server
+                      is the primary.
+                    maxLength: 262
+                    minLength: 3
+                    pattern: ^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be an address with a port, as in the cluster's status.servers, such as
+                        db-1:3306 or [2001:db8::1]:3306
+                      rule: self.matches('^([A-Za-z0-9][A-Za-z0-9._-]*|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$')
+                type: object
+                x-kubernetes-validations:
+                - message: set primary or epoch, or omit expected
+                  rule: has(self.primary) || has(self.epoch)
               maxWriteBlock:
                 default: 3s
                 description: |-
                   Maximum time for which writes may be blocked. If the new primary is not ready by then, Baton rolls back and
-                  makes the old primary writable again. Up to 10s of waiting for a slow API server do not count. Default: 3s.
+                  makes the old primary writable again. Up to 10s of waiting for a slow API server do not count, nor does making the
+                  new primary writable. Default: 3s.
                 maxLength: 20
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
