@@ -102,10 +102,12 @@ async fn scheduled_switchover_is_refused_after_a_failover_unless_it_expects_the_
     fixture.healthy("shop", &topology, &json!({ "discovery": { "follow": false } })).await;
     let [second, third] = [1, 2].map(|index| topology.servers[index].addr().to_string());
 
-    let scheduled = |start, expected| {
+    let scheduled = |start| {
         json!({ "clusterName": "shop", "to": third, "notBefore": time(start).to_string(),
-            "deadline": time(60).to_string(), "expected": expected })
+            "deadline": time(60).to_string() })
     };
+    let mut for_second = scheduled(14);
+    for_second["expected"] = json!({ "primary": second });
     let fail_over = async {
         let is_pending = async || {
             let object = fixture.kubernetes.get("MysqlSwitchover", "tonight").await.unwrap();
@@ -117,8 +119,8 @@ async fn scheduled_switchover_is_refused_after_a_failover_unless_it_expects_the_
     };
     let (failover, outdated, intended) = tokio::join!(
         fail_over,
-        fixture.ask("MysqlSwitchover", "tonight", scheduled(12, json!(null))),
-        fixture.ask("MysqlSwitchover", "afterward", scheduled(14, json!({ "primary": second }))),
+        fixture.ask("MysqlSwitchover", "tonight", scheduled(12)),
+        fixture.ask("MysqlSwitchover", "afterward", for_second),
     );
     assert_eq!(failover["phase"], "Succeeded", "{failover:#}");
     assert_eq!([&outdated["phase"], &outdated["checks"][0]["name"]], ["Refused", "PrimaryUnchanged"], "{outdated:#}");
