@@ -118,6 +118,12 @@ impl History {
             }
         }
         let last = own.or_else(|| read.last.take());
+        for operation in read.operations.iter_mut().flatten() {
+            // An operation stays pinned to the primary at its first read.
+            if let Some(known) = self.operations.iter().flatten().find(|known| known.uid == operation.uid) {
+                operation.seen.clone_from(&known.seen);
+            }
+        }
         let operations = read.operations.take().or_else(|| self.operations.take());
         let barred = self.barred.take();
         *self = Self { last, operations, barred, ..read };

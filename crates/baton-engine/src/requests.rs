@@ -139,25 +139,13 @@ impl Requests {
         }
     }
 
-    /// Pins the failover or switchover request with this UID to `primary`, unless it is already pinned. It then never
-    /// applies to another primary.
-    pub(super) fn pin_to_primary(&mut self, uid: &str, primary: &ServerAddr) {
-        let open = self.open.iter_mut().find(|open| open.request.uid == uid);
-        if let Some(open) = open {
-            open.request.seen.primary.get_or_insert_with(|| primary.clone());
-        }
-    }
-
-    /// Gives each request whose primary has been replaced a problem, with which it is refused. `settled` is the current
-    /// primary and epoch, unless a recovery is changing them. Requests that state no primary are pinned to it.
-    pub(super) fn expire_outdated(&mut self, settled: Option<(Option<&ServerAddr>, Epoch)>, last: Option<&Recovery>) {
+    /// Pins each waiting request to `primary` and `epoch`, unless it states others. Gives those whose primary has been
+    /// replaced a problem, with which they are refused. `primary` is `None` while a recovery may be changing it.
+    pub(super) fn expire_outdated(&mut self, primary: Option<&ServerAddr>, epoch: Epoch, last: Option<&Recovery>) {
         let waiting = self.open.iter_mut().filter(|open| !open.taken && open.request.problem.is_none());
         for OpenRequest { request, .. } in waiting {
-            if let Some((primary, epoch)) = settled {
-                request.seen.pin(primary, epoch);
-            }
-            let refusal = request.seen.outdated(settled.and_then(|(primary, _)| primary), last);
-            request.problem = refusal.map(|refusal| ("PrimaryUnchanged", refusal));
+            request.seen.pin(primary, epoch);
+            request.problem = request.seen.outdated(primary, last).map(|refusal| ("PrimaryUnchanged", refusal));
         }
     }
 
@@ -262,12 +250,12 @@ mod tests {
         let problem = |requests: &Requests| requests.first(Mono(10)).unwrap().0.problem.as_ref().map(|it| it.0);
         let mut requests = Requests::default();
         requests.read(vec![request("a", "1")], Mono(0));
-        requests.expire_outdated(Some((Some(&first), Epoch(1))), None);
+        requests.expire_outdated(Some(&first), Epoch(1), None);
         // The request as read from the API server names no primary.
         requests.read(vec![request("a", "1")], Mono(10));
-        requests.expire_outdated(None, None);
+        requests.expire_outdated(None, Epoch(1), None);
         assert_eq!(problem(&requests), None);
-        requests.expire_outdated(Some((Some(&second), Epoch(1))), None);
+        requests.expire_outdated(Some(&second), Epoch(1), None);
         assert_eq!(problem(&requests), Some("PrimaryUnchanged"));
     }
 

@@ -55,7 +55,8 @@ pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOu
     let candidate = args.candidate.as_ref().map(|wanted| resolve::server(&cluster, &pods, wanted)).transpose()?;
     let gone: Vec<_> = args.gone.iter().map(|gone| resolve::server(&cluster, &pods, gone)).collect::<Result<_, _>>()?;
     // The prompt can stay open during an automatic failover.
-    let expected = resolve::expected(&cluster, &pods, args.from.as_deref())?.or_else(|| Expected::of(&cluster));
+    let shown = Expected::of(&cluster).filter(|_| !args.yes);
+    let expected = resolve::expected(&cluster, &pods, args.from.as_deref())?.or(shown);
     if !args.yes {
         match (session.terminal.confirm)(&question(&cluster, &pods, candidate.as_deref(), &gone)) {
             Some(true) => {}

@@ -452,8 +452,8 @@ impl Switchovers {
             .map_err(|error| update_error("MysqlSwitchover", name, error))
     }
 
-    /// Updates the status of each switchover from its `MysqlFailover` record. `primary` is the current primary, unless a
-    /// recovery is running.
+    /// Updates the status of each switchover from its `MysqlFailover` record. `primary` is the current primary, if its
+    /// address identifies it.
     ///
     /// # Errors
     /// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version.

@@ -11,7 +11,7 @@ use crate::{
     core::{instances::state::Switchover, model::id::ServerAddr},
     k8s::apply::owned_by,
     v1alpha1::{
-        FIELD_MANAGER, MysqlSwitchover, MysqlSwitchoverSpec,
+        Expected, FIELD_MANAGER, MysqlSwitchover, MysqlSwitchoverSpec,
         mysql_switchover::{MAX_WRITE_BLOCK, SwitchoverPhase},
     },
 };
@@ -86,7 +86,7 @@ pub(super) fn request(cluster: &Cluster, all: &[MysqlSwitchover], to: &ServerAdd
         deadline: Some(Time(Timestamp::now() + PATIENCE)),
         reason: Some("the primary is being updated or replaced".to_owned()),
         requested_by: Some(FIELD_MANAGER.to_owned()),
-        expected: None,
+        expected: Some(Expected { primary: None, epoch: Some(cluster.status.epoch.unwrap_or_default()) }),
     };
     let mut object = MysqlSwitchover::new(&format!("{}{}", prefix(cluster), &suffix[..7]), spec);
     // The operator garbage-collects a finished `MysqlSwitchover` that has `generateName`.

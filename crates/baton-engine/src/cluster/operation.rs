@@ -109,8 +109,7 @@ impl<W: ClusterPorts> Cluster<W> {
             }
             let ended = &self.operations.ended;
             let open = self.history.operations.iter().flatten().find(|operation| !ended.contains(&operation.uid));
-            if let Some(mut operation) = open.cloned() {
-                operation.seen.pin(self.snapshot.primary.as_ref(), self.epoch());
+            if let Some(operation) = open.cloned() {
                 // The start is persisted only once the `MysqlOperation` has an action to run.
                 self.operations.driver.stage = Stage::Running(Box::new(OperationRun::new(operation, now)));
             }

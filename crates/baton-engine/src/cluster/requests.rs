@@ -25,10 +25,14 @@ impl<W: ClusterPorts> Cluster<W> {
         first.filter(|(request, _)| request.switchover.is_none() || !busy())
     }
 
-    /// Marks the requests that were made for an earlier primary, so that they are refused.
+    /// Pins new requests and operations to the newest promotion, and marks the requests for an earlier primary.
     pub(super) fn expire_outdated_requests(&mut self) {
-        let settled = (!self.has_unfinished_recovery()).then_some((self.snapshot.primary.as_ref(), self.epoch()));
-        self.requests.expire_outdated(settled, self.history.last.as_ref());
+        let is_settled = !self.has_unfinished_recovery();
+        let (primary, last) = (self.snapshot.primary.as_ref().filter(|_| is_settled), self.history.last.as_ref());
+        let own = self.recovery.runner().map(|runner| runner.record()).filter(|record| record.phase.promoted());
+        let epoch = own.into_iter().chain(last).map(|record| record.epoch).max().unwrap_or_default();
+        self.requests.expire_outdated(primary, epoch, last);
+        self.history.operations.iter_mut().flatten().for_each(|operation| operation.seen.pin(primary, epoch));
     }
 
     /// Refuses a switchover whose deadline has passed while it waited for a partly done `MysqlOperation`.
@@ -223,13 +227,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let running = self.recovery.runner().filter(|runner| !runner.record().phase.finished());
         let ours = running.map(|runner| runner.record().record.clone());
         let unfinished = ours.or_else(|| self.recovery_held_by_job());
-        let first = self.requests.first(now).map(|(request, _)| request.uid.clone());
-        if let Some((record, uid)) = unfinished.zip(first) {
-            // Pin the failover or switchover request to the current primary. If writing the refusal is delayed, the
-            // request must not apply to a later primary.
-            if let Some(primary) = &self.snapshot.primary {
-                self.requests.pin_to_primary(&uid, primary);
-            }
+        if let Some(record) = unfinished.filter(|_| self.requests.first(now).is_some()) {
             let suffix = match self.guided_request(now) {
                 Some(_) => "; a Job executes it, so delete that Job, wait for the operator to take over, and retry",
                 None => self.exclude_gone_servers(now),
@@ -241,7 +239,12 @@ impl<W: ClusterPorts> Cluster<W> {
     /// Lets the running recovery proceed without the servers that the next failover request declares permanently gone
     /// (`goneServers`). Returns the text to append to that request's refusal.
     fn exclude_gone_servers(&mut self, now: Mono) -> &'static str {
-        let gone = self.requests.first(now).map(|(request, _)| request.gone.clone()).unwrap_or_default();
+        let replaced = self.recovery.runner().map(|runner| &runner.record().old_primary);
+        let applies = |request: &&Request| {
+            request.problem.is_none() && request.seen.outdated(replaced, self.history.last.as_ref()).is_none()
+        };
+        let request = self.requests.first(now).map(|(request, _)| request).filter(applies);
+        let gone = request.map(|request| request.gone.clone()).unwrap_or_default();
         let inapplicable = gone.is_empty() || not_gone(&gone, &self.snapshot).is_some();
         if inapplicable {
             return "";

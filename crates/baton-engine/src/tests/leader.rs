@@ -342,6 +342,24 @@ async fn refused_switchover_reports_the_failed_check() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn request_that_was_read_before_a_promotion_is_refused_after_it() {
+    let options = SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms: 60_000 };
+    let waiting = Request { switchover: Some(options), candidate: Some(addr("unknown")), ..request() };
+    let history = History { requests: vec![waiting], ..History::default() };
+    let (mut task, leader) = leader(policy(), history.clone()).await;
+    run_for(&mut task, &leader, "", 1000).await;
+    let mut last = baton_core::testing::record::recovery(9, "other", &addr("r1"));
+    (last.phase, last.new_primary) = (baton_core::failover::recovery::Phase::Succeeded, Some(addr("p")));
+    let refused = format!(
+        "drill fails PrimaryUnchanged: the primary has changed since the request was made: p:3306 replaced r1:3306 in {}; \
+         check the cluster, and repeat the request if you still want it",
+        last.record
+    );
+    task.inputs.1.send_replace(History { last: Some(last), ..history });
+    run_for(&mut task, &leader, &refused, 3000).await.expect("the switchover should be refused");
+}
+
+#[tokio::test(start_paused = true)]
 async fn forbidden_record_refuses_a_switchover_and_retries_a_failover() {
     let (mut task, leader) = leader(policy(), History::default()).await;
     leader.create_forbidden.store(true, Ordering::Relaxed);

@@ -132,7 +132,9 @@ impl StatusReporter {
             self.route(routing.as_ref(), view.as_ref(), engine).await;
             // Delete old MysqlFailover records only after every MysqlSwitchover shows its outcome. An unfinished
             // switchover whose record is gone would be started again.
-            if self.sync_switchovers(resources, view.as_ref()).await {
+            // A pod can get another address and stay the primary.
+            let has_pods = engine.is_some_and(|engine| engine.desired.borrow().policy.has_pods());
+            if self.sync_switchovers(resources, view.as_ref().filter(|_| !has_pods)).await {
                 self.collector.collect(resources).await;
             }
             let refusal = resources.refusal.as_ref().filter(|_| engine.is_none()).map(|refusal| &refusal.problem);
