@@ -77,7 +77,6 @@ async fn account_and_database_follow_their_objects_from_creation_to_deletion() {
     let generated = secret(&fixture, "orders").await;
     let (first, port) = (key(&generated, "password"), primary.addr().port());
     assert_eq!(key(&generated, "uri"), format!("mysql://orders:{first}@shop.example:{port}/my_shop"));
-    assert_eq!(generated.metadata.owner_references.as_ref().unwrap()[0].kind, USER);
     assert!(can(primary, "orders", &first, "CREATE TABLE my_shop.t (id INT PRIMARY KEY)").await);
     assert!(!can(primary, "orders", &first, "USE myxshop").await, "_ must not be a wildcard");
 
@@ -222,4 +221,62 @@ async fn account_gets_no_grants_or_password_of_another_and_survives_a_rename() {
         assert!(can(primary, "web", &password, "DO 1").await, "{old} to {new}");
     }
     assert_eq!(key(&secret(&fixture, "web-4").await, "password"), password);
+}
+
+#[tokio::test]
+async fn definer_is_locked_instead_of_dropped_and_a_reverted_deletion_unlocks_it() {
+    let _shared = API_SERVER.read().await;
+    let topology = servers_of(Series::Mysql84, 0, &[]).await;
+    let fixture = Fixture::with("users-definer", &["--users=true"]).await;
+    fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &json!({})).await.unwrap();
+    let (primary, spec) = (&topology.servers[0], json!({ "grants": [{ "database": "app", "privileges": ["all"] }] }));
+    apply(&fixture, USER, "migrations", spec.clone(), "Ready").await;
+    let password = key(&secret(&fixture, "migrations").await, "password");
+    primary.query("SET GLOBAL log_bin_trust_function_creators = ON").await.unwrap();
+    let schema = "CREATE TABLE app.items (id INT); CREATE VIEW app.v AS SELECT * FROM app.items; \
+        CREATE TRIGGER app.g BEFORE INSERT ON app.items FOR EACH ROW SET NEW.id = NEW.id + 1; \
+        CREATE PROCEDURE app.p () DO 1; CREATE EVENT app.e ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1";
+    assert!(can(primary, "migrations", &password, schema).await);
+
+    delete(&fixture, USER, "migrations").await;
+    assert!(can(primary, "app", "app", "INSERT INTO app.items SELECT COUNT(*) FROM app.v").await);
+    assert!(!can(primary, "migrations", &password, "DO 1").await);
+    let names_all = |event: &DynamicObject| {
+        let note = event.data["note"].as_str().unwrap_or_default();
+        event.data["reason"] == "AccountLocked"
+            && note.ends_with("trigger app.g, view app.v, routine app.p, event app.e")
+    };
+    fixture.until("the Event", async || fixture.kubernetes.list("Event").await.unwrap().iter().any(names_all)).await;
+
+    apply(&fixture, USER, "migrations", spec.clone(), "Ready").await;
+    assert!(can(primary, "migrations", &password, "DO 1").await);
+    primary.query("ALTER USER migrations ACCOUNT LOCK").await.unwrap();
+    delete(&fixture, USER, "migrations").await;
+    assert!(apply(&fixture, USER, "migrations", spec, "Ready").await.contains("locked, which Baton does not change"));
+}
+
+#[tokio::test]
+async fn password_survives_the_reverted_deletion_of_a_user_and_its_cluster_in_any_order() {
+    let _shared = API_SERVER.read().await;
+    let topology = servers_of(Series::Mysql84, 0, &[]).await;
+    let (fixture, primary) = (Fixture::with("users-pruned", &["--users=true"]).await, &topology.servers[0]);
+    let apply_both = async |spec: &Value| {
+        fixture.kubernetes.apply_cluster("shop", &topology.addresses(), "accounts", &json!({})).await.unwrap();
+        apply(&fixture, USER, "store", spec.clone(), "Ready").await;
+    };
+    // The garbage collector deletes a Secret that has an owner.
+    let is_owned = async || secret(&fixture, "store").await.metadata.owner_references.is_some();
+    let (user, cluster) = ((USER, "store"), ("MysqlCluster", "shop"));
+    let (default, explicit) = (json!({}), json!({ "whenDeleted": "Delete" }));
+    for (spec, order) in [(&default, [user, cluster]), (&default, [cluster, user]), (&explicit, [cluster, user])] {
+        apply_both(spec).await;
+        assert_eq!(is_owned().await, spec == &explicit);
+        let password = key(&secret(&fixture, "store").await, "password");
+        for (kind, name) in order {
+            delete(&fixture, kind, name).await;
+        }
+        assert!(!is_owned().await, "{spec} {order:?}");
+        apply_both(spec).await;
+        assert!(can(primary, "store", &password, "DO 1").await, "{spec} {order:?}");
+    }
 }

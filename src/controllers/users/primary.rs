@@ -24,6 +24,7 @@ use crate::{
         error::SessionError,
         session::{ConnectionHints, Session},
     },
+    telemetry::event::{EventType, KubernetesEvent},
 };
 
 /// Timeout for connecting, for a query and for a change, in milliseconds.
@@ -101,6 +102,13 @@ impl Primary {
         changed.map_err(|error| self.problem(label, needs, error))?;
         tracing::info!(cluster = %key, server = %self.addr, statement = label, "changed a user or database");
         Ok(())
+    }
+
+    /// Logs a warning about a deleted `MysqlUser`, and publishes it as an Event on the cluster, which outlives that.
+    pub(super) fn warn(&self, reason: &str, message: &str) {
+        let (key, event) = (&self.cluster.key, KubernetesEvent::new(EventType::Warning, reason, "Delete", message));
+        tracing::warn!(cluster = %key, reason, detail = message, "an account was not dropped");
+        self.shared.events.cluster(key, &self.cluster.uid, &event);
     }
 
     /// Returns the problem `MissingRights`, with the `GRANT` statement that gives Baton's account the privileges

@@ -213,8 +213,12 @@ async fn finalize<K: Managed>(stored: &Stored<K>, key: &ClusterKey, context: &Co
     if !object.drops(origin) {
         return object.retain(&stored.client).await;
     }
-    if passed || is_duplicate || is_gone(&stored.client, key).await? {
+    if passed || is_duplicate {
         return Ok(());
+    }
+    if is_gone(&stored.client, key).await? {
+        // The account stays on the cluster's volumes, so its password must stay too.
+        return object.retain(&stored.client).await;
     }
     let mut primary = context.primary(key).await?;
     let result = object.remove(&mut primary).await;

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     k8s::{POST, deadline::call},
-    v1alpha1::{LABEL_CLUSTER, MysqlUser, mysql_user::ANNOTATION_USER},
+    v1alpha1::{LABEL_CLUSTER, MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::ANNOTATION_USER},
 };
 
 /// The keys that Baton maintains in a generated Secret. Other keys are left alone.
@@ -62,14 +62,8 @@ pub(super) fn name(user: &MysqlUser) -> String {
     user.spec.secret_name.clone().unwrap_or_else(|| user.name_any())
 }
 
-/// Returns the password. Creates or updates a generated Secret first. With `owned`, that Secret gets an owner reference
-/// to `user`.
-pub(super) async fn ensure(
-    client: &Client,
-    user: &MysqlUser,
-    endpoint: &Endpoint,
-    owned: bool,
-) -> Result<Credentials, Problem> {
+/// Returns the password. Creates or updates a generated Secret first.
+pub(super) async fn ensure(client: &Client, user: &MysqlUser, endpoint: &Endpoint) -> Result<Credentials, Problem> {
     let (api, name) = (api(client, user), name(user));
     let found = call("read the Secret", api.get_opt(&name)).await?;
     if let Some(owner) = found.as_ref().and_then(|secret| other_account(secret, user)) {
@@ -88,7 +82,7 @@ pub(super) async fn ensure(
     let mut secret = found.clone().unwrap_or_else(|| Secret { metadata, ..Secret::default() });
     secret.annotations_mut().insert(ANNOTATION_USER.to_owned(), user.name_any());
     secret.labels_mut().insert(LABEL_CLUSTER.to_owned(), user.spec.cluster_name.clone());
-    set_owner(&mut secret, user, owned);
+    set_owner(&mut secret, user, is_owned(user));
     let data = secret.data.get_or_insert_default();
     data.retain(|key, _| !KEYS.contains(&key.as_str()));
     data.extend(content(user, password.expose_secret(), endpoint));
@@ -138,13 +132,18 @@ pub(super) async fn pass_on(client: &Client, user: &MysqlUser, heir: &MysqlUser)
     let found = call("read the Secret", api.get_opt(&own)).await?;
     let Some(mut secret) = found.filter(|secret| is_generated(secret, user)) else { return Ok(()) };
     if own != heirs {
+        // The password lives on in the new Secret, so the old one is deleted with its account's former object.
+        if user.origin().is_some_and(|origin| user.drops(origin)) {
+            set_owner(&mut secret, user, true);
+            call("update the Secret", api.replace(&own, &POST, &secret)).await?;
+        }
         let metadata = ObjectMeta { name: Some(heirs.clone()), ..ObjectMeta::default() };
         let data = secret.data.into_iter().flatten().filter(|(key, _)| KEYS.contains(&key.as_str()));
         secret = Secret { metadata, data: Some(data.collect()), ..Secret::default() };
     }
     secret.annotations_mut().insert(ANNOTATION_USER.to_owned(), heir.name_any());
     secret.labels_mut().insert(LABEL_CLUSTER.to_owned(), heir.spec.cluster_name.clone());
-    set_owner(&mut secret, heir, heir.origin().is_some_and(|origin| heir.drops(origin)));
+    set_owner(&mut secret, heir, is_owned(heir));
     let written = if own == heirs {
         call("update the Secret", api.replace(&heirs, &POST, &secret)).await
     } else {
@@ -174,6 +173,12 @@ fn api(client: &Client, user: &MysqlUser) -> Api<Secret> {
 
 fn is_generated(secret: &Secret, user: &MysqlUser) -> bool {
     secret.annotations().get(ANNOTATION_USER) == user.metadata.name.as_ref()
+}
+
+/// Checks whether a generated Secret is deleted with `user`. By default it stays, so that the application's password
+/// still works after a deletion is reverted.
+fn is_owned(user: &MysqlUser) -> bool {
+    user.spec.when_deleted == Some(WhenDeleted::Delete)
 }
 
 fn set_owner(secret: &mut Secret, user: &MysqlUser, owned: bool) {

@@ -16,10 +16,11 @@ use super::{
     primary::Primary,
     problem::Problem,
     reconcile::{Managed, Peer},
-    secret::{self, Endpoint},
+    secret::{self, Credentials, Endpoint},
     stored::Stored,
 };
 use crate::{
+    core::report::printable,
     mysql::{
         dialect::{
             account_name,
@@ -29,6 +30,10 @@ use crate::{
     },
     v1alpha1::{MysqlUser, mysql_cluster::instances::WhenDeleted, mysql_user::Origin},
 };
+
+/// End of the attribute of an account that Baton has locked instead of dropping it. The name of the `MysqlUser` precedes
+/// it.
+const DELETED: &str = " (Deleted)";
 
 impl Managed for MysqlUser {
     fn cluster_name(&self) -> &str {
@@ -79,8 +84,10 @@ impl Managed for MysqlUser {
         let origin = match user.origin() {
             Some(origin) => origin,
             // An earlier `MysqlUser` with this name created the account. It was deleted together with its cluster,
-            // whose volumes were kept.
-            None if found.as_ref().is_some_and(|found| found.creator == creator(&user)) => Origin::Created,
+            // whose volumes were kept, or its account was only locked.
+            None if found.as_ref().is_some_and(|it| [creator(&user), deleted(&user)].contains(&it.creator)) => {
+                Origin::Created
+            }
             None => {
                 let namesake = account::hosts(primary, &name).await?.into_iter().find(|host| !is_managed(host));
                 let namesake = namesake.map(|host| account_name(&name, &host));
@@ -99,7 +106,7 @@ impl Managed for MysqlUser {
             inherited::check_new(&account, &grants, &sources)?;
         }
         let endpoint = Endpoint::of(primary);
-        let credentials = secret::ensure(&stored.client, &user, &endpoint, user.drops(origin)).await?;
+        let credentials = secret::ensure(&stored.client, &user, &endpoint).await?;
         let keep_s = user.spec.keep_old_password.map_or(0, |keep| keep.as_ms().div_ceil(1000));
         let keep_old_s = if account::has_dual_passwords(primary.version()) { keep_s } else { 0 };
         let password = &credentials.password;
@@ -108,9 +115,12 @@ impl Managed for MysqlUser {
             Some(found) => wanted.changes(found, has_password(&account, found, password).await?),
             None => grants::changes(&account, &Grants::new(), &grants),
         };
-        let unmarked = found.as_ref().is_none_or(|found| found.creator != creator(&user));
-        if origin == Origin::Created && unmarked && account::has_attributes(primary.version()) {
-            statements.insert(0, wanted.mark(&creator(&user)));
+        let mark = (origin == Origin::Created && account::has_attributes(primary.version())).then(|| creator(&user));
+        let unlocks = found.as_ref().is_some_and(|found| found.creator.ends_with(DELETED));
+        if unlocks {
+            statements.push(users::account::lock(&account, false, Some(&mark.unwrap_or_default())));
+        } else if let Some(mark) = mark.filter(|mark| found.as_ref().is_none_or(|found| found.creator != *mark)) {
+            statements.insert(0, wanted.mark(&mark));
         }
         stored.manage(origin).await?;
         if found.is_none() {
@@ -119,32 +129,39 @@ impl Managed for MysqlUser {
         let executed = execute(primary, &statements).await.and(inherits);
         let content = secret::content(&user, password.expose_secret(), &endpoint);
         executed.and(Box::pin(copies::update(stored, &content)).await)?;
-        let notes = [
-            (
-                credentials.generated && endpoint.host.is_none(),
-                "; the Secret has no host and uri, because the MysqlCluster has neither routing.primaryService nor domain",
-            ),
-            (
-                credentials.generated && primary.cluster.routes.has_standby,
-                "; warning: each side of spec.standby generates another password, so a promotion would lock this side's \
-                 clients out; give both sides the same Secret of your own",
-            ),
-            (
-                credentials.trimmed,
-                "; warning: Baton ignores the line break after the password, but a pod that reads the Secret gets it; remove it",
-            ),
-            (keep_old_s < keep_s, "; spec.keepOldPassword has no effect before MySQL 8.0.14"),
-            (found.is_some_and(|found| found.locked), "; the account is locked, which Baton does not change"),
-        ];
-        let mut notes: String = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect();
+        let is_locked = found.is_some_and(|found| found.locked) && !unlocks;
+        let mut notes = notes(primary, &credentials, keep_old_s < keep_s, is_locked);
         let warnings = [missing_databases(&user, primary).await?, inherited::warning(&account, &grants, &sources)];
         notes.extend(warnings.into_iter().flatten().map(|warning| format!("; warning: {warning}")));
         Ok(format!("account {account} has the password in Secret {}{notes}", secret::name(&user)))
     }
 
+    /// Locks the account instead if it is a definer. Its objects would fail for every other account without it.
     async fn remove(&self, primary: &mut Primary) -> Result<(), Problem> {
         check_cluster(self, primary)?;
-        primary.change(&users::account::remove(&account_name(&user_name(self), &host(self)))).await
+        let (name, host, mut objects) = (user_name(self), host(self), Vec::new());
+        let account = account_name(&name, &host);
+        let Some(found) = account::read(primary, &name, &host).await? else { return Ok(()) };
+        for query in users::account::defined_objects(&name, &host) {
+            let rows = primary.rows::<3>(&query).await?;
+            objects.extend(rows.into_iter().map(|[kind, database, name]| format!("{kind} {database}.{name}")));
+        }
+        if objects.is_empty() {
+            return primary.change(&users::account::remove(&account)).await;
+        }
+        // A lock that a DBA has set gets no mark, so that a later `MysqlUser` does not lift it.
+        if !found.locked {
+            let mark = account::has_attributes(primary.version()).then(|| deleted(self));
+            primary.change(&users::account::lock(&account, true, mark.as_deref())).await?;
+        }
+        let message = format!(
+            "MysqlUser {} is deleted, but account {account} is only locked, because it is a definer; run DROP USER after \
+             you have dropped these objects or given them another definer: {}",
+            self.name_any(),
+            objects.join(", ")
+        );
+        primary.warn("AccountLocked", &printable::line(&message));
+        Ok(())
     }
 
     async fn pass_to(&self, heir: &Self, client: &Client) -> Result<(), Problem> {
@@ -156,6 +173,28 @@ impl Managed for MysqlUser {
     }
 }
 
+/// Returns the remarks for the message of the `Ready` condition.
+fn notes(primary: &Primary, credentials: &Credentials, cannot_keep_old: bool, is_locked: bool) -> String {
+    let notes = [
+        (
+            credentials.generated && Endpoint::of(primary).host.is_none(),
+            "; the Secret has no host and uri, because the MysqlCluster has neither routing.primaryService nor domain",
+        ),
+        (
+            credentials.generated && primary.cluster.routes.has_standby,
+            "; warning: each side of spec.standby generates another password, so a promotion would lock this side's \
+             clients out; give both sides the same Secret of your own",
+        ),
+        (
+            credentials.trimmed,
+            "; warning: Baton ignores the line break after the password, but a pod that reads the Secret gets it; remove it",
+        ),
+        (cannot_keep_old, "; spec.keepOldPassword has no effect before MySQL 8.0.14"),
+        (is_locked, "; the account is locked, which Baton does not change"),
+    ];
+    notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect()
+}
+
 /// Returns the MySQL user name.
 pub(super) fn user_name(user: &MysqlUser) -> String {
     user.spec.name.clone().unwrap_or_else(|| user.name_any())
@@ -164,6 +203,11 @@ pub(super) fn user_name(user: &MysqlUser) -> String {
 /// Returns the account attribute that identifies the creating `MysqlUser` by its name and its deletion policy.
 fn creator(user: &MysqlUser) -> String {
     format!("{}{}", user.name_any(), if user.drops(Origin::Created) { "" } else { " (Retain)" })
+}
+
+/// Returns the attribute of an account that was locked when `user` was deleted.
+fn deleted(user: &MysqlUser) -> String {
+    format!("{}{DELETED}", user.name_any())
 }
 
 /// Returns the host part in lower case, as MySQL stores it.

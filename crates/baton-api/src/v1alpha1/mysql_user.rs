@@ -92,8 +92,8 @@ pub struct MysqlUserSpec {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub adopt: bool,
 
-    /// Delete: the account and a generated Secret are deleted with this object. Retain: both are kept. Default: Delete
-    /// for an account that Baton created, Retain for an adopted one.
+    /// Delete: the account and a generated Secret are deleted with this object. Retain: both are kept. Default: the Secret
+    /// is kept, and so is an adopted account. An account that is a definer is locked instead of dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when_deleted: Option<WhenDeleted>,
 

@@ -79,7 +79,30 @@ pub fn limit_connections(account: &str, limit: u32) -> Statement {
 
 /// Builds the statement that records which `MysqlUser` has created the account.
 pub fn mark(account: &str, creator: &str) -> Statement {
-    alter(account, &format!("ATTRIBUTE {}", quote(&format!("{{\"batonMysqlUser\": \"{creator}\"}}"))))
+    alter(account, &attribute(creator))
+}
+
+/// Builds the statement that locks or unlocks the account, and records `creator` as [`mark`] does if there is one.
+pub fn lock(account: &str, locked: bool, creator: Option<&str>) -> Statement {
+    let verb = if locked { "LOCK" } else { "UNLOCK" };
+    alter(account, format!("ACCOUNT {verb} {}", creator.map(attribute).unwrap_or_default()).trim_end())
+}
+
+fn attribute(creator: &str) -> String {
+    format!("ATTRIBUTE {}", quote(&format!("{{\"batonMysqlUser\": \"{creator}\"}}")))
+}
+
+/// Builds the queries for the kind, the database and the name of up to 10 objects of each kind whose definer is an
+/// account. They find only the objects on which Baton's account has a privilege.
+pub fn defined_objects(user: &str, host: &str) -> [String; 4] {
+    let definer = quote(&format!("{user}@{host}"));
+    [("trigger", "TRIGGER"), ("view", "TABLE"), ("routine", "ROUTINE"), ("event", "EVENT")].map(|(kind, column)| {
+        format!(
+            "SELECT '{kind}', {column}_SCHEMA, {column}_NAME FROM information_schema.{}S WHERE DEFINER = {definer} \
+             ORDER BY 2, 3 LIMIT 10",
+            kind.to_uppercase()
+        )
+    })
 }
 
 /// Builds the statement that drops the account if it exists.
