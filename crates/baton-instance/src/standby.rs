@@ -1,9 +1,9 @@
 //! Follows the source of a cluster with `spec.standby` or `spec.import`, as the operator's [`Order`] says.
 //!
-//! `source` reads the source, `continuity` checks its binary log, and `signal` publishes this cluster's state. On the
-//! head, `follow` feeds the server through `channel`, from a server or from `archive`, until `promotion` is complete.
-//! `copy` creates the first server. `import` implements the steps that are specific to an import. The decisions are in
-//! `core::standby`.
+//! `source` reads the source, `continuity` checks its binary log, and `signal` publishes this cluster's state.
+//! `outage` measures how long the instance has not served. On the head, `follow` feeds the server through `channel`,
+//! from a server or from `archive`, until `promotion` is complete. `copy` creates the first server. `import` implements
+//! the steps that are specific to an import. The decisions are in `core::standby`.
 
 mod archive;
 mod channel;
@@ -12,6 +12,7 @@ pub(super) mod copy;
 mod follow;
 mod import;
 mod local;
+mod outage;
 mod promotion;
 mod signal;
 pub(super) mod source;
@@ -37,10 +38,6 @@ use super::{
     files::{self, Volume},
     manager::Manager,
 };
-
-/// Time for which a former primary waits for the operator's permission to start. Without the operator, it could not
-/// become writable anyway.
-const START_WAIT: Duration = Duration::from_secs(300);
 
 /// Longest time for which a request for the progress stays open, and the interval at which it is checked.
 const PROGRESS_WAIT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(10));
@@ -73,7 +70,8 @@ struct Stored {
 pub(super) fn load(volume: Volume<'_>) -> io::Result<Report> {
     let stored: Option<Stored> = files::read_json(&volume.standby())?;
     let (stored, executed) = stored.map(|it| (it.side, it.gtids)).unzip();
-    Ok(Report { stored, executed: executed.unwrap_or_default(), may_commit: true, ..Report::default() })
+    let long_outage = stored.is_some() && outage::is_long(volume.0);
+    Ok(Report { stored, long_outage, executed: executed.unwrap_or_default(), may_commit: true, ..Report::default() })
 }
 
 /// Reads or changes the standby's part of the report.
@@ -89,6 +87,10 @@ pub(super) async fn accept(manager: &Manager, order: Order) -> io::Result<()> {
     if let Some(side) = order.side.clone().filter(|side| is_first || before.as_ref() != Some(side)) {
         let (path, stored) = (manager.settings.volume().standby(), Stored { side: side.clone(), gtids });
         files::blocking(move || files::write_json(&path, &stored)).await?;
+        let has_new_role = before.as_ref().is_none_or(|it| (it.phase, &it.term) != (side.phase, &side.term));
+        if has_new_role && side.phase != Phase::Demoting {
+            outage::end(manager).await;
+        }
         report(manager, |it| (it.stored, it.finished) = (Some(side), false));
     }
     if order.side.is_none() && order.may_start && before.is_some() {
@@ -124,15 +126,14 @@ pub(super) async fn next_progress(manager: &Manager, known: &Progress) -> Progre
 }
 
 /// Delays the first start of a server that may have been a primary, until the operator has checked whether the other
-/// side has replaced it. Otherwise it would be writable for a moment.
+/// side has replaced it. Otherwise it would be writable for a moment. The wait has no deadline, because the engine of a
+/// returning operator would make a running server writable before that check.
 pub(super) async fn wait_for_start(manager: &Manager) {
     let was_standby = report(manager, |it| it.stored.as_ref().is_some_and(|side| side.phase == Phase::Standby));
     if manager.settings.has_source && !was_standby {
         let mut orders = manager.standby.order.subscribe();
-        let allowed = orders.wait_for(|order| order.as_ref().is_some_and(|it| it.may_start));
-        if timeout(START_WAIT, allowed).await.is_err() {
-            tracing::warn!("starting mysqld although the operator has not checked the other side of spec.standby");
-        }
+        tracing::info!("waiting for the operator to check the source before mysqld starts");
+        drop(orders.wait_for(|order| order.as_ref().is_some_and(|it| it.may_start)).await);
     }
 }
 

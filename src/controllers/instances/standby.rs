@@ -180,7 +180,7 @@ impl StandbyController {
         let follows = matches!(phase, Some(Phase::Standby | Phase::Promoting));
         self.watcher.update(executor, follows && wants_primary == Some(true));
         let has_finished = follows && inputs.head_report().is_some_and(|report| report.finished);
-        let waits = has_finished || phase == Some(Phase::Demoting);
+        let waits = has_finished || phase == Some(Phase::Demoting) && wants_primary == Some(false);
         self.waits_since = waits.then(|| self.waits_since.unwrap_or_else(Instant::now));
     }
 

@@ -79,6 +79,11 @@ fn by_replication() {
     let (links, pair) = (Links::new(), Pair::new("bench-link"));
     for (side, role, link) in [(&pair.east, "Primary", &links.to_west), (&pair.west, "Standby", &links.to_east)] {
         let mut spec = spec();
+        if role == "Primary" {
+            // A new side cannot tell from a silent server that there is no other side.
+            side.create(&spec);
+            side.settle();
+        }
         spec["standby"] = section(side, role, link, None);
         side.create(&spec);
         side.settle();

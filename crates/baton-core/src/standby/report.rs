@@ -17,8 +17,11 @@ pub struct Report {
     pub checked: bool,
     /// The source, if it can be read.
     pub source: Option<Source>,
-    /// Whether the source may not exist yet: its repository has no archive, and its server cannot be read.
+    /// Whether the source may not exist yet: its repository has no archive, and its server cannot be read. The manager
+    /// of an earlier release also sets this if the source has no repository.
     pub source_is_absent: bool,
+    /// Whether the instance has not served for so long that the other side may have replaced this one.
+    pub long_outage: bool,
     /// The reason why a route to the source cannot be read.
     pub source_failure: Option<String>,
     /// The server's `gtid_executed`.

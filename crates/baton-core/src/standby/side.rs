@@ -56,7 +56,7 @@ pub enum Phase {
     Promoting,
     /// The side may be writable.
     Primary,
-    /// The side holds the term, and is being fenced.
+    /// The side holds the term, and is being fenced. It also stays so while it may have been replaced.
     Demoting,
 }
 
@@ -69,6 +69,8 @@ pub struct Facts<'a> {
     pub accepted_loss: Option<u64>,
     /// The source's state, if the source has this cluster's data.
     pub peer: Option<&'a Side>,
+    /// Whether this side has been out of service for long, and has not read the other side since.
+    pub may_be_replaced: bool,
     /// Whether a server of this cluster has data.
     pub has_data: bool,
     /// The transactions of this cluster.
@@ -123,7 +125,7 @@ impl Side {
             Phase::Copying => {}
             Phase::Standby | Phase::Promoting if facts.wants_primary => next.promote(facts, self),
             Phase::Standby | Phase::Promoting => next.stand_by(facts),
-            Phase::Primary | Phase::Demoting if facts.wants_primary => next.phase = Phase::Primary,
+            Phase::Primary | Phase::Demoting if facts.wants_primary => next.resume(facts),
             Phase::Primary => next.phase = Phase::Demoting,
             Phase::Demoting => {
                 if let Some((gtids, peer)) = facts.fenced.clone().zip(facts.peer) {
@@ -148,6 +150,16 @@ impl Side {
         if !matches!(self.phase, Phase::Primary | Phase::Demoting) && peer.term.number == self.term.number {
             self.events = peer.events.clone().or(self.events.take());
         }
+    }
+
+    /// Lets the holder of the term be writable, unless it may have been replaced. An accepted loss overrides that, and
+    /// starts the next term, so that it applies only once.
+    fn resume(&mut self, facts: &Facts<'_>) {
+        let is_forced = facts.may_be_replaced && facts.accepted_loss == Some(self.term.number);
+        if is_forced {
+            self.term = Term { number: self.term.number.saturating_add(1), holder: self.id.clone(), gtids: None };
+        }
+        self.phase = if facts.may_be_replaced && !is_forced { Phase::Demoting } else { Phase::Primary };
     }
 
     fn promote(&mut self, facts: &Facts<'_>, before: &Self) {

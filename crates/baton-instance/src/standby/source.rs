@@ -31,7 +31,7 @@ use super::{
     continuity::Continuity,
     current,
     import::{Reader, Remains, Request},
-    pause, phase, report,
+    outage, pause, phase, report,
 };
 
 /// Time for one reading. A promotion after a disaster and the start of a former primary wait for it.
@@ -92,6 +92,7 @@ pub(in super::super) async fn watch(manager: &Manager) -> Infallible {
     tokio::select! {
         never = Box::pin(watch_server(manager)) => never,
         never = Box::pin(watch_repository(manager)) => never,
+        never = Box::pin(outage::watch(manager)) => never,
     }
 }
 
@@ -176,7 +177,8 @@ fn publish(
         let checked = seen.attempts.iter().all(Option::is_some);
         let is_absent = source.is_none()
             && seen.offers.server.is_some() == order.server.is_some()
-            && if order.repository.is_some() { seen.has_no_archive } else { order.server.is_some() };
+            && order.repository.is_some()
+            && seen.has_no_archive;
         report(manager, |it| {
             (it.source, it.source_failure, it.checked, it.source_is_absent) = (source, failure, checked, is_absent);
             it.waits_for.clone_from(&seen.remains.doubt);

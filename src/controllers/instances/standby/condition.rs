@@ -74,6 +74,7 @@ impl Gauge {
             (Some(Source::Import(_)), Phase::Primary) => imported(inputs),
             _ if side.phase != Phase::Primary && is_writable(inputs) => Err(Reason::ChangingSides
                 .because("a server still accepts writes; if this continues, check the condition Stalled")),
+            (Some(_), Phase::Demoting) if side.wants_primary => Err(unconfirmed(inputs, routes, &side)),
             (Some(_), _) if let Some(problem) = &routes.problem => Err(unavailable(problem)),
             (Some(_), Phase::Copying) => Err(copying(inputs, rollout)),
             (Some(_), Phase::Demoting) => Err(demoting(inputs)),
@@ -105,8 +106,10 @@ impl Gauge {
         self.problem = None;
         inputs.cluster.source.as_ref()?;
         let failure = routes.problem.as_ref().or_else(|| inputs.reports().find_map(|it| it.source_failure.as_ref()))?;
-        let message =
-            format!("Baton must know whether the other side has data before it creates this cluster: {failure}");
+        let message = format!(
+            "Baton must know whether the other side has data before it creates this cluster: {failure}; if there is no \
+             other side yet, delete this MysqlCluster, create it without spec.standby, and add that afterward"
+        );
         self.problem = Some(Reason::SourceUnavailable);
         Some(DesiredCondition::new(STANDBY_READY, Truth::False, &Reason::SourceUnavailable.to_string(), &message))
     }
@@ -306,6 +309,16 @@ fn copying(inputs: &Inputs<'_>, rollout: Option<&RolloutStatus>) -> Obstacle {
     let reported = inputs.reports().find_map(|report| report.obstacle.clone().filter(is_of_copy));
     let problem = rollout.and_then(|it| it.problem.as_ref()).map(|it| Reason::CopyFailed.because(&it.message));
     reported.or(problem).unwrap_or_else(|| Reason::Copying.because("copying the source; see status.rollout.progress"))
+}
+
+/// Describes a side that asks for the primary role after a long outage, and cannot read the other side.
+fn unconfirmed(inputs: &Inputs<'_>, routes: &Routes, side: &Side) -> Obstacle {
+    let why = routes.problem.clone().or_else(|| peer(inputs).err().map(|it| it.message)).unwrap_or_default();
+    Reason::SourceUnavailable.because(format!(
+        "this side stays read-only until it has read the other side, which may have been promoted during its outage: \
+         {why}; if that side accepts no writes, set spec.standby.acceptDataLoss to {}",
+        side.term.number
+    ))
 }
 
 fn demoting(inputs: &Inputs<'_>) -> Obstacle {

@@ -85,6 +85,28 @@ impl<'a> Inputs<'a> {
         !self.has_data() || !own.is_empty() && is_related(&own, &source.gtids)
     }
 
+    /// Checks whether the source's repository shows that there is no other side. A silent server shows nothing.
+    fn is_source_absent(&self) -> bool {
+        let has_repository = self.cluster.source.as_ref().is_some_and(|spec| spec.repository().is_some());
+        has_repository && self.reports().any(|report| report.checked && report.source_is_absent)
+    }
+
+    /// Checks whether a side that holds the term has been out of service for long.
+    fn had_long_outage(&self, side: &Side) -> bool {
+        let with_data = self.state.instances.iter().filter(|it| it.report.as_ref().is_some_and(|it| it.has_data));
+        // An instance that has missed a change of the term knows nothing about the time since.
+        let is_current = |it: &&Report| it.stored.as_ref().is_some_and(|it| it.term.number == side.term.number);
+        let mut reports = with_data.filter_map(report).filter(is_current).peekable();
+        match side.phase {
+            // No server starts before its manager has tried to read the other side.
+            Phase::Primary => {
+                let is_out = reports.peek().is_some() && reports.all(|it| it.long_outage);
+                is_out && !self.state.is_serving() && self.reports().any(|it| it.checked)
+            }
+            _ => reports.peek().is_none() || reports.any(|it| it.long_outage),
+        }
+    }
+
     /// Returns the next state, or `None` if the cluster has no source or its role cannot be determined yet.
     pub(super) fn next_side(&self) -> Option<Side> {
         let (spec, known) = (self.cluster.source.as_ref(), self.cluster.side());
@@ -114,10 +136,13 @@ impl<'a> Inputs<'a> {
                 is_running,
             );
             // An empty primary would never yield to the other side, because they have no transaction in common.
-            let is_checked = |it: &Report| it.checked && (facts.has_data || source.is_some() || it.source_is_absent);
-            return (is_clear || self.reports().any(is_checked)).then(|| self.with_events(first.next(&facts)));
+            let is_checked = |it: &Report| it.checked && (facts.has_data || source.is_some());
+            return (is_clear || self.is_source_absent() || self.reports().any(is_checked))
+                .then(|| self.with_events(first.next(&facts)));
         };
         facts.peer.take_if(|peer| peer.id == side.id);
+        facts.may_be_replaced =
+            !spec.is_import() && facts.peer.is_none() && !self.is_source_absent() && self.had_long_outage(&side);
         (facts.accepted_loss, facts.fenced, facts.finished) =
             (spec.accepted_loss(&side), self.fenced().ok(), self.finished(&side).ok());
         Some(self.with_events(side.next(&facts)))
@@ -187,5 +212,53 @@ impl<'a> Inputs<'a> {
         let chosen = view.and_then(|view| head::choose(&view.state.snapshot, current.and_then(address), &addresses));
         let chosen = state.instances.iter().find(|instance| chosen.is_some() && address(instance) == chosen);
         chosen.or(current).map(|instance| state.name_of(instance))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::controllers::instances::state::tests::{member, writable_state};
+
+    /// Returns the next phase of a side with role Primary that serves nothing, and whose managers send `reports`.
+    fn next_phase(route: &Value, phase: Option<&str>, reports: &[Report]) -> Option<Phase> {
+        let mut standby = route.clone();
+        standby["role"] = json!("Primary");
+        let object = json!({
+            "metadata": { "name": "shop", "namespace": "prod", "uid": "1" },
+            "spec": { "instances": { "image": "mysql:8.4", "storage": { "size": "20Gi" } }, "standby": standby },
+            "status": { "standby": phase.map(|phase| json!({ "id": "1", "holder": "1", "term": 1, "phase": phase })) },
+        });
+        let cluster = Cluster::new(serde_json::from_value(object).unwrap()).unwrap();
+        let instance = |(number, report): (u32, &Report)| {
+            let mut instance = member(number);
+            instance.record.version.take_if(|_| phase.is_none());
+            instance.report.as_mut().unwrap().standby =
+                Some(Box::new(Report { stored: cluster.side(), ..report.clone() }));
+            instance
+        };
+        let mut state = writable_state((1..).zip(reports).map(instance).collect());
+        state.engine = None;
+        Inputs { cluster: &cluster, state: &state, view: None }.next_side().map(|side| side.phase)
+    }
+
+    #[test]
+    fn silence_of_the_other_side_is_not_its_absence() {
+        let server = json!({ "server": { "host": "west.example.com", "secretName": "link" } });
+        let repository = json!({ "repository": { "volume": { "claimName": "west" } } });
+        let silent = Report { checked: true, ..Report::default() };
+        let absent = || Report { source_is_absent: true, ..silent.clone() };
+        assert_eq!(next_phase(&server, None, &[absent()]), None, "as the manager of an earlier release reports it");
+        assert_eq!(next_phase(&repository, None, &[absent()]), Some(Phase::Primary));
+
+        let stopped = || Report { long_outage: true, ..silent.clone() };
+        assert_eq!(next_phase(&server, Some("Primary"), &[stopped()]), Some(Phase::Demoting));
+        assert_eq!(next_phase(&server, Some("Primary"), &[stopped(), silent.clone()]), Some(Phase::Primary));
+        assert_eq!(next_phase(&server, Some("Demoting"), &[stopped(), silent.clone()]), Some(Phase::Demoting));
+        assert_eq!(next_phase(&server, Some("Demoting"), &[]), Some(Phase::Demoting));
+        let no_archive = Report { long_outage: true, ..absent() };
+        assert_eq!(next_phase(&repository, Some("Demoting"), &[no_archive]), Some(Phase::Primary));
     }
 }

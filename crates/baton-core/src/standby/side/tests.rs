@@ -36,6 +36,7 @@ fn step(own: &Site, other: &Site, sees: bool, settled: bool) -> Site {
         wants_primary: own.wants_primary,
         accepted_loss: own.accepted_loss,
         peer: sees.then_some(&other.published),
+        may_be_replaced: false,
         has_data: true,
         executed: transactions(1, own.has),
         fenced: set.clone(),
@@ -187,4 +188,20 @@ fn only_a_standby_that_does_not_follow_publishes_its_obstacle() {
     assert_eq!(obstacle(Phase::Standby, Reason::Diverged).as_deref(), Some("Diverged"));
     assert_eq!(obstacle(Phase::Standby, Reason::Lagging), None);
     assert_eq!(obstacle(Phase::Primary, Reason::SourceUnavailable), None);
+}
+
+#[test]
+fn side_that_may_be_replaced_stays_read_only_until_it_reads_the_other_or_a_loss_is_accepted_once() {
+    let [a, b] = pair();
+    let silent = Facts { wants_primary: true, has_data: true, may_be_replaced: true, ..Facts::default() };
+    let held = a.side.next(&silent).next(&silent);
+    assert_eq!((held.phase, &held.term), (Phase::Demoting, &a.side.term));
+    let reading = |peer: &Side| held.next(&Facts { peer: Some(peer), may_be_replaced: false, ..silent.clone() }).phase;
+    assert_eq!(reading(&b.side), Phase::Primary);
+    let [_, promoted] = settle([a, Site { wants_primary: true, accepted_loss: Some(1), ..b }], false);
+    assert_eq!(reading(&promoted.side), Phase::Standby);
+
+    let accepted = Facts { accepted_loss: Some(1), ..silent.clone() };
+    let forced = held.next(&accepted);
+    assert_eq!((forced.phase, forced.next(&accepted).phase), (Phase::Primary, Phase::Demoting));
 }
