@@ -2,6 +2,8 @@
 
 mod disk;
 mod long_starts;
+mod options;
+mod outage;
 pub(crate) mod pod;
 mod repairs;
 mod rewind;

@@ -1,6 +1,8 @@
 //! Changes the options of the running server. MySQL does not report which variables are dynamic, so each change is
 //! tried with `SET GLOBAL`.
 
+mod effective;
+
 use std::{collections::BTreeSet, io, path::PathBuf};
 
 use baton_core::instances::{
@@ -41,7 +43,10 @@ pub(super) struct Stored {
     /// `given`, but with the previous value of each option that MySQL rejected. The server starts with these.
     pub(super) effective: Config,
     /// The reason why `effective` differs from `given`.
-    pub(super) problem: Option<Problem>,
+    problem: Option<Problem>,
+    /// The options of `effective` with which the server runs, but that it does not follow, each with the reason.
+    #[serde(skip)]
+    ineffective: Config,
 }
 
 impl Stored {
@@ -50,7 +55,12 @@ impl Stored {
     }
 
     fn accepted(config: Config) -> Self {
-        Self { given: config.clone(), effective: config, problem: None }
+        Self { given: config.clone(), effective: config, problem: None, ineffective: Config::new() }
+    }
+
+    /// Returns why the server does not have all the given options.
+    pub(super) fn problem(&self) -> Option<Problem> {
+        self.problem.clone().or_else(|| rejection(&self.ineffective))
     }
 
     fn path(settings: &Settings) -> PathBuf {
@@ -66,6 +76,19 @@ enum Outcome {
     Rejected(String),
 }
 
+/// Compares the user's options with the variables of a server that has just started.
+pub(super) async fn verify(manager: &Manager) -> Result<(), SqlError> {
+    let ineffective = compare(manager, manager.effective_config()).await?;
+    manager.update(|state| state.options.ineffective = ineffective);
+    Ok(())
+}
+
+/// Returns those of `options` that are not in effect, each with the reason.
+async fn compare(manager: &Manager, mut options: Config) -> Result<Config, SqlError> {
+    options.retain(|name, _| !power::defers(manager.settings.volume(), name));
+    effective::differences(&mut manager.connect().await?, &options).await
+}
+
 /// Replaces the user's options, which must have passed [`options::validate`].
 ///
 /// If the server stops responding, the report shows only the changes that were made, so that the operator asks again.
@@ -79,7 +102,7 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
 
     let applied = differing(&live_before, &live);
     let only_applied = with_values_of(&before, &given, &applied);
-    let stored = match &result {
+    let mut stored = match &result {
         Err(_) => Stored::accepted(only_applied),
         Ok(rejected) => {
             let effective = with_values_of(&given, &before, rejected.keys());
@@ -90,7 +113,7 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
             let valid = if merged == *live { Ok(()) } else { settings.image.validate(&merged).await };
             let effective = if valid.is_ok() { effective } else { only_applied };
             problem = problem.or(valid.err());
-            Stored { given, effective, problem }
+            Stored { given, effective, problem, ineffective: Config::new() }
         }
     };
     let merged = options::of_server(settings, &inherited, &stored.effective);
@@ -100,6 +123,11 @@ pub(super) async fn apply(manager: &Manager, given: Config) -> Result<(), String
     let write = move || files::write_json(&stored_path, &persisted).and_then(|()| files::write(&path, &text));
     files::blocking(write).await.map_err(|error| error.to_string())?;
     let restart_required = differing(&live, &merged);
+    // The other options were in effect at the start. A change by SQL since then is not a fault of the spec.
+    let (mut doubtful, known) = (stored.effective.clone(), manager.update(|state| state.options.ineffective.clone()));
+    doubtful.retain(|name, value| known.contains_key(name) || before.get(name) != Some(&*value));
+    doubtful.retain(|name, _| !restart_required.contains(name) && !applied.contains(name));
+    stored.ineffective = compare(manager, doubtful).await.unwrap_or(known);
     tracing::info!(?applied, ?restart_required, "changed the options");
     manager.update(|state| {
         (state.options, state.path_problem, state.report.restart_required) = (stored, path_problem, restart_required)
@@ -160,12 +188,17 @@ async fn set(sql: &mut Sql, name: &str, wanted: &Config) -> Result<Outcome, SqlE
     }
     let warnings = sql.rows(WARNINGS).await?;
     let adjusted = warnings.iter().filter_map(|row| row.get(1)).any(|code| ADJUSTED.contains(&code.as_str()));
-    if !adjusted || value.is_none() || name == "innodb_buffer_pool_size" {
-        return Ok(Outcome::Applied);
-    }
-    let actual = sql.rows(&variable.select()).await?.concat().concat();
+    let Some(value) = value.filter(|_| name != "innodb_buffer_pool_size") else { return Ok(Outcome::Applied) };
+    let why = match effective::differences(sql, &Config::from([(name.to_owned(), value.clone())])).await?.pop_first() {
+        Some((_, why)) => why,
+        None if adjusted => {
+            let actual = sql.rows(&variable.select()).await?.concat().concat();
+            format!("cannot be set to {shown} (MySQL would change it to {actual})")
+        }
+        None => return Ok(Outcome::Applied),
+    };
     sql.execute(&variable.restore()).await?;
-    Ok(Outcome::Rejected(format!("cannot be set to {shown} (MySQL would change it to {actual})")))
+    Ok(Outcome::Rejected(why))
 }
 
 /// Returns the names of the options that have different values, or are set only on one side.

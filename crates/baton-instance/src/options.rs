@@ -126,13 +126,17 @@ const SMALL_PERFORMANCE_SCHEMA: &[(&str, &str)] = &[
     ("performance_schema_events_waits_history_long_size", "0"),
 ];
 
-/// Normalizes a user's options, and checks that none is reserved or can add a line to the option file.
+/// Normalizes a user's options, and checks that none is reserved or can add a line to the option file. Unsafe
+/// options pass, so that a cluster which has them can still restart and clone. [`merge`] leaves them out.
 pub(super) fn validate(config: &Config) -> Result<Config, Problem> {
-    let config = settings::validate(config.clone(), None)?;
+    let (ignored, others): (Config, Config) =
+        config.clone().into_iter().partition(|(name, value)| settings::is_unsafe(name, value));
+    let mut config = settings::validate(others, None)?;
     if let Some((name, _)) = config.iter().find(|(name, value)| line(name, value).len() > LINE_MAX) {
         let message = format!("spec.instances.config.{name} is too long for a MySQL option file");
         return Err(Problem::new(Cause::InvalidConfig, message));
     }
+    config.extend(ignored);
     Ok(config)
 }
 
@@ -151,6 +155,7 @@ pub(super) fn merge(inherited: &Config, config: &Config) -> Config {
     }
     merged.extend(config.clone());
     merged.extend(inherited.clone().into_iter().filter(|(name, _)| IMMUTABLE.contains(&name.as_str())));
+    merged.retain(|name, value| !settings::is_unsafe(name, value));
     merged
 }
 

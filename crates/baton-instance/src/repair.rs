@@ -29,10 +29,11 @@ const BLOCKED: Duration = Duration::from_secs(5);
 const SCAN_PAUSE_FACTOR: u32 = 50;
 
 /// The variables that a primary must keep for its commits to be durable and replicated.
-const VARIABLES: [(&str, &str); 4] = [
+const VARIABLES: [(&str, &str); 5] = [
     ("sync_binlog", "1"),
     ("innodb_flush_log_at_trx_commit", "1"),
     ("binlog_format", "ROW"),
+    ("binlog_error_action", "ABORT_SERVER"),
     ("binlog_expire_logs_seconds", "0"),
 ];
 

@@ -73,7 +73,7 @@ pub(super) async fn report(manager: &Manager) -> Report {
         }
         let problems = [
             &state.report.problem,
-            &state.options.problem,
+            &state.options.problem(),
             &state.path_problem,
             &state.certificate_problem,
             &state.repair_problem,

@@ -138,6 +138,26 @@ const IMPLIED: &[(&str, &str)] = &[
     ("slave_preserve_commit_order", "ON"),
 ];
 
+/// Options with their only safe values. With any other, a commit can bypass the binary log, a replica can differ
+/// unnoticed, or a crash can lose a confirmed commit.
+const SAFE: &[(&str, &[&str])] = &[
+    ("abort_slave_event_count", &["0"]),
+    ("binlog_error_action", &["ABORT_SERVER"]),
+    ("disconnect_slave_event_count", &["0"]),
+    ("innodb_flush_method", &["fsync", "O_DSYNC", "O_DIRECT", "O_DIRECT_NO_FSYNC"]),
+    ("innodb_force_load_corrupted", &["OFF"]),
+    ("innodb_log_checksums", &["ON"]),
+    ("max_binlog_dump_events", &["0"]),
+    ("replica_exec_mode", &["STRICT"]),
+    ("replica_sql_verify_checksum", &["ON"]),
+    ("replica_type_conversions", &["", "ALL_NON_LOSSY"]),
+    ("slave_exec_mode", &["STRICT"]),
+    ("slave_sql_verify_checksum", &["ON"]),
+    ("slave_type_conversions", &["", "ALL_NON_LOSSY"]),
+    ("sporadic_binlog_dump_fail", &["OFF"]),
+    ("tc_heuristic_recover", &["OFF"]),
+];
+
 /// Prefixes with which MySQL accepts another spelling of an option.
 const MODIFIERS: [&str; 5] = ["loose_", "skip_", "disable_", "enable_", "maximum_"];
 
@@ -162,6 +182,8 @@ pub fn validate(given: impl IntoIterator<Item = (String, String)>, memory: Optio
             invalid("is not the name of a MySQL option");
         } else if is_reserved(&name) {
             reserved.extend((!is_in_effect(&name, &value)).then_some(written));
+        } else if is_unsafe(&name, &value) {
+            reserved.push(written);
         } else if value.len() > VALUE_LEN_MAX || value.chars().any(char::is_control) {
             invalid("must be one line of at most 4096 bytes");
         } else if config.insert(name, value).is_some() {
@@ -202,13 +224,30 @@ fn is_reserved(name: &str) -> bool {
     FIXED.iter().any(|(fixed, _)| *fixed == name) || RESERVED.iter().any(matches) || unmodified.is_some_and(is_reserved)
 }
 
-/// Checks whether `value` is the one that a reserved option already has on every instance.
-fn is_in_effect(name: &str, value: &str) -> bool {
-    let canonical = |value: &str| match value.to_ascii_uppercase().as_str() {
+/// Checks whether a normalized option puts commits or replicas at risk. An earlier release accepted such options, so the
+/// revision of a running instance can have them.
+#[must_use]
+pub fn is_unsafe(name: &str, value: &str) -> bool {
+    if let Some((_, values)) = SAFE.iter().find(|(known, _)| *known == name) {
+        return values.iter().all(|safe| canonical(safe) != canonical(value));
+    }
+    // Only `loose_` leaves the meaning of the value as it is.
+    let with = |prefix: &&str| {
+        name.strip_prefix(prefix).is_some_and(|rest| is_unsafe(rest, if *prefix == "loose_" { value } else { prefix }))
+    };
+    MODIFIERS.iter().any(with)
+}
+
+fn canonical(value: &str) -> String {
+    match value.to_ascii_uppercase().as_str() {
         "1" | "TRUE" => "ON".to_owned(),
         "0" | "FALSE" => "OFF".to_owned(),
         upper => upper.to_owned(),
-    };
+    }
+}
+
+/// Checks whether `value` is the one that a reserved option already has on every instance.
+fn is_in_effect(name: &str, value: &str) -> bool {
     let name = name.strip_prefix("loose_").unwrap_or(name);
     FIXED.iter().chain(IMPLIED).any(|(known, own)| *known == name && canonical(own) == canonical(value))
 }
@@ -220,10 +259,11 @@ fn buffer_pool(memory: u64) -> Option<u64> {
     Some(size / unit * unit).filter(|size| *size > CHUNK)
 }
 
-/// Returns an immutable option that has different values in `before` and `after`.
+/// Returns an immutable option that has different values in `before` and `after`. One that the data has `inherited` may
+/// be corrected, because the inherited value is in effect.
 #[must_use]
-pub fn changed_immutable(before: &Config, after: &Config) -> Option<&'static str> {
-    IMMUTABLE.into_iter().find(|name| before.get(*name) != after.get(*name))
+pub fn changed_immutable(before: &Config, after: &Config, inherited: &Config) -> Option<&'static str> {
+    IMMUTABLE.into_iter().find(|name| before.get(*name) != after.get(*name) && !inherited.contains_key(*name))
 }
 
 #[cfg(test)]
@@ -282,5 +322,29 @@ mod tests {
         assert_eq!(size(&[], 1 << 30), Some((256_u64 << 20).to_string()));
         assert_eq!(size(&[], 8 << 30), Some((5_u64 << 30).to_string()));
         assert_eq!(size(&[(BUFFER_POOL, "1G")], 8 << 30).as_deref(), Some("1G"));
+    }
+
+    #[test]
+    fn option_that_endangers_commits_is_accepted_only_with_a_safe_value() {
+        for option in [
+            ("binlog_error_action", "IGNORE_ERROR"),
+            ("loose-binlog-error-action", "0"),
+            ("slave_exec_mode", "IDEMPOTENT"),
+            ("replica_type_conversions", "ALL_NON_LOSSY,ALL_LOSSY"),
+            ("innodb_flush_method", "nosync"),
+            ("loose_skip_innodb_log_checksums", "ON"),
+        ] {
+            assert!(validated(&[option], None).unwrap_err().message.contains("cannot be set"), "{option:?}");
+        }
+        // They stay in the revision, or an upgrade of the operator would change it.
+        let safe = [("binlog_error_action", "abort_server"), ("loose_innodb_flush_method", "O_DIRECT")];
+        assert_eq!(validated(&safe, None).unwrap().len(), 2);
+    }
+
+    #[test]
+    fn immutable_option_can_be_corrected_only_if_the_data_has_inherited_its_own() {
+        let (none, set) = (Config::new(), Config::from([("innodb_page_size".to_owned(), "8192".to_owned())]));
+        assert_eq!(changed_immutable(&set, &none, &none), Some("innodb_page_size"));
+        assert_eq!(changed_immutable(&set, &none, &set), None);
     }
 }

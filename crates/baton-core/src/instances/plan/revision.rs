@@ -69,7 +69,9 @@ fn known_version(state: &State, target: &Revision) -> Option<Version> {
 fn check_change(state: &State, target: &Revision, version: Version) -> Result<(), Problem> {
     let with_data = || state.active().filter(|instance| instance.had_data());
     let mut revisions = with_data().filter_map(|instance| state.revision_of(instance));
-    if let Some(option) = revisions.find_map(|revision| settings::changed_immutable(&revision.config, &target.config)) {
+    let inherited: settings::Config =
+        with_data().filter_map(|instance| instance.report.as_ref()).flat_map(|it| it.inherited.clone()).collect();
+    if let Some(option) = revisions.find_map(|it| settings::changed_immutable(&it.config, &target.config, &inherited)) {
         let message = format!("spec.instances.config.{option} cannot change after the servers were created");
         return Err(Problem::new(Cause::InvalidConfig, message));
     }

@@ -6,6 +6,10 @@ use crate::dialect::{identifier, quote};
 pub const ALL: &str = "SHOW GLOBAL VARIABLES";
 /// Lists the warnings of the last statement, with the error number in the second column.
 pub const WARNINGS: &str = "SHOW WARNINGS";
+/// Selects 1 if a keyring plugin or a keyring component is active.
+pub const HAS_KEYRING: &str = "SELECT EXISTS (SELECT 1 FROM information_schema.PLUGINS \
+    WHERE PLUGIN_TYPE = 'KEYRING' AND PLUGIN_STATUS = 'ACTIVE') OR EXISTS (SELECT 1 \
+    FROM performance_schema.keyring_component_status WHERE STATUS_KEY = 'Component_status' AND STATUS_VALUE = 'Active')";
 
 /// Builds the query for the name and the value of a variable. It returns no row if the server lacks the variable.
 pub fn show(name: &str) -> String {
@@ -72,7 +76,7 @@ pub fn literal(name: &str, value: &str) -> String {
 }
 
 /// Parses a number with a suffix in upper case, such as `16M`.
-fn size(text: &str) -> Option<u64> {
+pub fn size(text: &str) -> Option<u64> {
     let mut units = "KMGTPE".chars().zip(1..);
     let (number, power) = units.find_map(|(unit, power)| Some((text.strip_suffix(unit)?, power)))?;
     number.parse::<u64>().ok()?.checked_mul(1024_u64.pow(power))
