@@ -24,6 +24,7 @@ mod objects;
 pub(super) mod observe;
 mod operator_pods;
 mod options;
+mod origin;
 mod placement;
 mod pod;
 #[cfg(test)]

@@ -2,7 +2,10 @@
 
 use serde_json::json;
 
-use crate::fixture::{Cluster, holds, items, stays, text, until};
+use crate::{
+    backups::is_protected,
+    fixture::{Cluster, holds, items, small_spec, stays, text, until},
+};
 
 #[test]
 fn nothing_is_promoted_or_initialized_while_the_data_is_lost() {
@@ -43,6 +46,76 @@ fn nothing_is_promoted_or_initialized_while_the_data_is_lost() {
         assert!(!holds(&cluster.object(), "Ready"));
         assert!(cluster.list("persistentvolumeclaims").is_empty() && cluster.list("pods").is_empty());
     });
+}
+
+#[test]
+fn recreated_cluster_serves_only_the_data_that_its_manifest_asks_for() {
+    let cluster = Cluster::namespace("recreated");
+    let claim = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } });
+    cluster.apply(&json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" }, "spec": claim }));
+    let (mut plain, volume) = (small_spec(&json!({ "count": 1 })), json!({ "claimName": "backups" }));
+    let mut restoring = plain.clone();
+    (plain["backup"], restoring["restore"]) = (json!({ "volume": volume }), json!({ "volume": volume }));
+    let delete = || drop(cluster.kubectl(&["delete", "mysqlcluster", "shop", "--cascade=foreground"]));
+    let delete_claims = || drop(cluster.kubectl(&["delete", "pvc", "--selector=mysql.baton.dev/instance"]));
+
+    cluster.case("an empty repository lets the cluster start, and its pod does not keep the volume");
+    cluster.create(&plain);
+    cluster.settle();
+    assert!(!cluster.get("pods", "shop-1").unwrap()["spec"]["volumes"].to_string().contains("backups"));
+    let identity = || cluster.sql(&cluster.primary(), "SELECT @@server_uuid");
+    let first = identity();
+    cluster.wait("a backup", is_protected);
+
+    cluster.case("a restore starts no server on the retained claim, and runs when that is deleted");
+    delete();
+    cluster.create(&restoring);
+    assert!(cluster.reason("RestoreFailed").contains("remove spec.restore") && cluster.pods().is_empty());
+    delete_claims();
+    cluster.wait("the restore", |it| it["status"]["restore"]["phase"] == "Succeeded");
+    cluster.settle();
+    assert!(cluster.sql(&cluster.primary(), "SELECT @@gtid_executed").contains(&first));
+
+    cluster.case("the deletion of the restored cluster is reverted");
+    let restored = identity();
+    delete();
+    cluster.create(&restoring);
+    cluster.settle();
+    assert_eq!(identity(), restored);
+
+    cluster.case("the claims are lost, and the first manifest is applied again");
+    delete();
+    delete_claims();
+    cluster.create(&plain);
+    assert!(cluster.reason("RestoreFailed").contains("spec.backup.autoRestore"));
+    assert_nothing_is_initialized(&cluster, &["shop-1".to_owned()]);
+}
+
+#[test]
+fn primary_side_stays_read_only_after_a_long_stop_while_the_other_side_is_silent() {
+    let cluster = Cluster::namespace("silent");
+    cluster.create(&small_spec(&json!({ "count": 1 })));
+    cluster.settle();
+    let login = json!({ "username": "standby", "password": "Both-sides-1" });
+    cluster
+        .apply(&json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "link" }, "stringData": login }));
+    // Nothing listens on this port of the instance's own pod.
+    let server = json!({ "host": "127.0.0.1", "port": 1, "secretName": "link" });
+    cluster.patch(&json!({ "standby": { "role": "Primary", "server": server } }));
+    cluster.settle();
+
+    cluster.case("the side returns after an hour");
+    cluster.change(&json!({ "stopped": true }));
+    cluster.reason("Stopped");
+    cluster.on_volume("shop-1", &["touch", "--no-create", "--date=1 hour ago", "standby.served"]);
+    cluster.change(&json!({ "stopped": false }));
+    until("the server", || cluster.try_sql("shop-1", "DO 1"));
+    stays(|| assert_eq!(cluster.sql("shop-1", "SELECT @@super_read_only"), "1"));
+    assert!(cluster.wait_for_reason("StandbyReady", "SourceUnavailable").contains("acceptDataLoss to 1"));
+
+    cluster.case("the user overrides that");
+    cluster.patch(&json!({ "standby": { "acceptDataLoss": 1 } }));
+    cluster.wait("writes", |it| holds(it, "Writable") && it["status"]["standby"]["term"] == 2);
 }
 
 /// Crashes the instances at once, and restarts them without their data directories. The directories are only renamed,

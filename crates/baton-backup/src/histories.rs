@@ -148,12 +148,10 @@ pub struct Lineage {
 /// Finds the histories that a restore of a cluster's latest state reads.
 ///
 /// # Errors
-/// A request fails, or the only backups are those of a cluster with this name in another namespace.
+/// A request fails, or the history with the backups is not below the prefix.
 pub async fn lineage(prefix: &Repository, namespace: &str, name: &str) -> Result<Lineage> {
-    let cluster = format!("{namespace}/{name}");
-    let (own, others): (Vec<_>, Vec<_>) = named(prefix, name).await?.into_iter().partition(|it| it.cluster == cluster);
-    let mut lineage = Lineage::default();
-    for History { id, origin, .. } in own {
+    let (cluster, mut lineage) = (format!("{namespace}/{name}"), Lineage::default());
+    for History { id, origin, .. } in named(prefix, name).await?.into_iter().filter(|it| it.cluster == cluster) {
         let repository = prefix.history(&id);
         let catalog = locate::near(&repository, &Target::Latest, &[]).await?;
         let is_base = !catalog.backups.is_empty() || !catalog.damage.is_empty();
@@ -171,7 +169,17 @@ pub async fn lineage(prefix: &Repository, namespace: &str, name: &str) -> Result
             format!("the history {id} has no backup, and the one that it was restored from is not below this prefix");
         return Err(Kind::TargetUnreachable.error(message));
     }
-    for History { id, cluster: other, .. } in others {
+    Ok(lineage)
+}
+
+/// Checks that no cluster with this name has backups in another namespace.
+///
+/// # Errors
+/// A request fails, or there are such backups.
+pub async fn require_no_namesake(prefix: &Repository, namespace: &str, name: &str) -> Result<()> {
+    let cluster = format!("{namespace}/{name}");
+    for History { id, cluster: other, .. } in named(prefix, name).await?.into_iter().filter(|it| it.cluster != cluster)
+    {
         if !prefix.history(&id).directories(format::BACKUPS).await?.is_empty() {
             return Err(Kind::TargetUnreachable.error(format!(
                 "{} has backups of {other}, but none of {cluster}; to restore those, create the cluster with spec.restore \
@@ -180,5 +188,5 @@ pub async fn lineage(prefix: &Repository, namespace: &str, name: &str) -> Result
             )));
         }
     }
-    Ok(lineage)
+    Ok(())
 }

@@ -271,4 +271,7 @@ pub struct Automatic {
     pub name: String,
     /// The scripts that initialize an empty database if there is no backup.
     pub scripts: Vec<Script>,
+    /// Whether the spec asks for no restore. The order then fails if the repository has backups of the cluster.
+    #[serde(default)]
+    pub check_only: bool,
 }

@@ -64,7 +64,14 @@ impl Restorer {
         };
         manager.progress.clear();
         manager.update(|state| state.repository = None);
-        result.map_err(|error| Problem::new(Cause::RestoreFailed, format!("failed to restore: {error}")))
+        let describe = |error| match order.automatic.as_ref().is_some_and(|it| it.check_only) {
+            true => format!(
+                "Baton creates an empty database only if the repository in spec.backup shows no earlier one: {error}; to \
+                 start empty, give spec.backup a readable repository with an unused prefix"
+            ),
+            false => format!("failed to restore: {error}"),
+        };
+        result.map_err(|error: Error| Problem::new(Cause::RestoreFailed, describe(error)))
     }
 
     async fn restore(

@@ -31,6 +31,8 @@ pub(super) struct ClaimState {
     pub(super) retained: Option<String>,
     /// Time after which Baton deletes the retained claim.
     pub(super) delete_after: Option<Timestamp>,
+    /// Hash of the request that the data came from.
+    pub(super) origin: Option<String>,
     pub(super) owners: Vec<OwnerReference>,
     pub(super) version: Option<String>,
     /// Size that the claim requests now, in bytes. A user may have raised it.
@@ -80,6 +82,7 @@ pub(super) fn state(claim: &PersistentVolumeClaim, now: Timestamp) -> ClaimState
         lost: status.phase.as_deref() == Some("Lost"),
         retained: annotation(objects::ANNOTATION_RETAINED).map(str::to_owned),
         delete_after: annotation(objects::ANNOTATION_DELETE_AFTER).and_then(|text| text.parse().ok()),
+        origin: annotation(objects::ANNOTATION_ORIGIN).map(str::to_owned),
         owners: claim.owner_references().to_vec(),
         version: claim.resource_version(),
         request,

@@ -41,6 +41,8 @@ pub(super) const ANNOTATION_DELETE_AFTER: &str = "mysql.baton.dev/delete-after";
 pub(super) const ANNOTATION_SIZE: &str = "mysql.baton.dev/size";
 /// Annotation on a claim: the node on which its instance last had a pod.
 pub(super) const ANNOTATION_NODE: &str = "mysql.baton.dev/node";
+/// Annotation on a claim: a hash of the `spec.restore` or `spec.import` that its data came from.
+pub(super) const ANNOTATION_ORIGIN: &str = "mysql.baton.dev/origin";
 const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// Returns the labels of all objects that belong to a cluster's instances.

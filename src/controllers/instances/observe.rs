@@ -66,8 +66,8 @@ pub(super) struct Observed {
     pub(super) pods: BTreeMap<u32, Found<state::Pod>>,
     pub(super) claims: BTreeMap<u32, Found<ClaimState>>,
     pub(super) checks: Vec<Found<Check>>,
-    /// Instances whose pods were created for an earlier `spec.restore`.
-    pub(super) outdated_restores: Vec<u32>,
+    /// The hash of the restore for which a pod was created.
+    pub(super) restores: BTreeMap<u32, String>,
     /// The role label of each pod that has one.
     pub(super) roles: BTreeMap<u32, String>,
     pub(super) scheduling: BTreeMap<u32, Scheduling>,
@@ -83,7 +83,7 @@ enum Listed {
         pod: Found<state::Pod>,
         scheduling: Scheduling,
         role: Option<String>,
-        outdated: bool,
+        restore: Option<String>,
         owned: bool,
     },
 }
@@ -101,7 +101,7 @@ fn reduce(cluster: &Cluster, pod: &Pod) -> Option<Listed> {
         pod: found(pod, pod_state(pod, cluster.port())),
         scheduling: scheduling(pod),
         role: pod.labels().get(LABEL_ROLE).cloned(),
-        outdated: pod.annotations().get(restore::ANNOTATION_HASH).is_some_and(|it| restore::is_outdated(cluster, it)),
+        restore: pod.annotations().get(restore::ANNOTATION_HASH).map(|hash| cut(hash, 64).to_owned()),
         owned: !pod.owner_references().is_empty() || !pod.labels().contains_key(LABEL_RESTORE),
     })
 }
@@ -126,7 +126,7 @@ impl Observed {
     fn add(&mut self, listed: Listed) {
         match listed {
             Listed::Check(check) => self.checks.push(check),
-            Listed::Instance { number, mut pod, scheduling, role, outdated, owned } => {
+            Listed::Instance { number, mut pod, scheduling, role, restore, owned } => {
                 // The file system is expanded only when a new pod mounts it. An empty hash makes the planner replace
                 // the pod, as it does one of an earlier revision.
                 let awaits_mount = self.claims.get(&number).and_then(|claim| claim.state.awaits_mount);
@@ -136,7 +136,7 @@ impl Observed {
                 self.pods.insert(number, pod);
                 self.scheduling.insert(number, scheduling);
                 self.roles.extend(role.map(|role| (number, role)));
-                self.outdated_restores.extend(outdated.then_some(number));
+                self.restores.extend(restore.map(|hash| (number, hash)));
                 self.orphans.extend((!owned).then_some(number));
             }
         }

@@ -17,6 +17,7 @@ use super::{
     healing::Healing,
     nodes::Listed,
     observe::{self, Observed},
+    origin,
     placement::{self, Spreading},
     pod::PodBuilder,
     repairs::{self, Repairs},
@@ -234,6 +235,9 @@ impl InstanceController {
         };
         self.standby.prepare(&shared, &cluster).await?;
         let reports = state::reports(&support.managers, &cluster, &observed).await;
+        if let Some(refusal) = origin::refusal(&mut cluster, &observed, &reports, now) {
+            return self.write_status(&mut cluster, refusal).await.map(|()| BLOCKED);
+        }
         // Read the engine's state last. An unresponsive instance manager delays `reports`, which would make it stale.
         let (view, resources) = (self.engine_view().await?, shared.registry.resources(&self.key));
         let (view, switchovers, fixed_size) = (view.as_ref(), &resources.objects.switchovers, &self.fixed_size);
@@ -344,7 +348,7 @@ impl InstanceController {
         self.spreading.note(&plan);
         plan.steps.retain(|step| state.spec.stopped || support.allows(step));
         let first = cluster.validate().err().or_else(|| support.problem.clone()).or_else(|| self.failure.clone());
-        plan.problem = first.or(plan.problem);
+        plan.problem = first.or(plan.problem).or_else(|| origin::unmet(cluster, observed));
         plan.progress = restore::progress(state).or(plan.progress);
         let accounts = support.accounts.as_ref().zip(upkeep::writable(state));
         if accounts.is_some_and(|(accounts, (_, report))| !accounts.is_settled(report)) {

@@ -1,5 +1,8 @@
 //! Implements `spec.restore` and `spec.backup.autoRestore` in the operator: sends the restore request to the first
 //! instance, gives its pod access to the repository, and records the outcome in `status.restore`.
+//!
+//! Without `autoRestore`, a new cluster with `spec.backup` sends the same request, but only to check that the repository
+//! has no earlier data of it.
 
 use k8s_openapi::api::core::v1::{PodSpec, Secret};
 use kube::{Api, ResourceExt, core::ObjectMeta};
@@ -33,6 +36,8 @@ use crate::{
 
 /// Annotation on the pod that restores the data: a hash of `spec.restore`.
 pub(super) const ANNOTATION_HASH: &str = "mysql.baton.dev/restore-hash";
+/// Name of the pod's volume with a repository.
+const VOLUME: &str = "repository";
 /// Maximum length of the GTID set and of the message in the status, in bytes.
 const GTIDS_MAX: usize = 16 * 1024;
 const MESSAGE_MAX: usize = 4096;
@@ -43,21 +48,38 @@ const WARNING: &str = "; warning: ";
 #[derive(Debug, Clone)]
 pub(super) struct Wanted {
     spec: Restore,
-    automatic: bool,
+    kind: Kind,
+}
+
+/// The part of the spec that a [`Wanted`] comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// `spec.restore`.
+    Requested,
+    /// `spec.backup` with `autoRestore`.
+    Automatic,
+    /// `spec.backup` without `autoRestore`.
+    Check,
 }
 
 impl Wanted {
-    /// Returns the restore that `spec.restore` requests, or that `autoRestore` requests for a cluster without data.
+    /// Returns the restore that `spec.restore` requests, or that `spec.backup` implies for a cluster without data.
     pub(super) fn of(cluster: &MysqlCluster, status: &MysqlClusterStatus) -> Option<Self> {
         if status.standby.as_ref().is_some_and(model::is_read_only) {
             return None;
         }
         if let Some(restore) = &cluster.spec.restore {
-            return Some(Self { spec: restore.clone(), automatic: false });
+            return Some(Self { spec: restore.clone(), kind: Kind::Requested });
         }
         let is_new = cluster.spec.has_only_instances() && status.instances.iter().all(|it| it.version.is_none());
-        let backup = cluster.spec.backup.as_ref().filter(|backup| is_new && backup.auto_restore)?;
-        Some(Self { spec: Restore::new(backup.repository.clone()), automatic: true })
+        let backup = cluster.spec.backup.as_ref().filter(|_| is_new)?;
+        let kind = if backup.auto_restore { Kind::Automatic } else { Kind::Check };
+        let may_copy_source =
+            status.standby.is_none() && (cluster.spec.standby.is_some() || cluster.spec.import.is_some());
+        if kind == Kind::Check && may_copy_source {
+            return None;
+        }
+        Some(Self { spec: Restore::new(backup.repository.clone()), kind })
     }
 
     /// Returns the hash that the restoring pod carries. Its form is fixed, because another value restarts the restore.
@@ -72,7 +94,7 @@ impl Wanted {
     async fn settings(&self, secrets: &Api<Secret>) -> Result<Settings, Failure> {
         repository::settings(secrets, &self.spec.repository).await.map_err(|error| match error {
             SecretError::Call(error) => Failure::from(error),
-            error => Problem::new(Cause::RestoreFailed, format!("failed to restore: {error}")).into(),
+            error => Problem::new(Cause::RestoreFailed, format!("failed to open the repository: {error}")).into(),
         })
     }
 
@@ -84,10 +106,10 @@ impl Wanted {
         let skip = self.spec.skip_gtids.as_deref().unwrap_or_default();
         let skip = skip.parse().map_err(|error| invalid("skipGtids", format!("{error}")))?;
         let mut automatic = None;
-        if self.automatic {
+        if self.kind != Kind::Requested {
             let scripts = Box::pin(init_sql::read(&executor.shared.low_priority_client, cluster)).await?;
-            automatic =
-                Some(Automatic { namespace: cluster.key.namespace.clone(), name: cluster.key.name.clone(), scripts });
+            let (namespace, name) = (cluster.key.namespace.clone(), cluster.key.name.clone());
+            automatic = Some(Automatic { namespace, name, scripts, check_only: self.kind == Kind::Check });
         }
         let request = RestoreRequest { repository, history: self.spec.history.clone(), target, accounts };
         let requested = cluster.object.creation_timestamp().map(|time| time.0);
@@ -104,6 +126,11 @@ pub(super) async fn renew(executor: &Executor<'_>) -> Result<(), Failure> {
     executor.send(instance.number, RENEW, &wanted.settings(&executor.api()).await?).await
 }
 
+/// Checks whether the first server gets its data from a repository, if that has any.
+pub(super) fn is_wanted(cluster: &Cluster) -> bool {
+    cluster.restore.as_ref().is_some_and(|wanted| wanted.kind != Kind::Check)
+}
+
 /// Returns the requested restore, or `None` once `status.restore` records its outcome.
 fn pending(cluster: &Cluster) -> Option<&Wanted> {
     cluster.restore.as_ref().filter(|_| cluster.status.restore.is_none())
@@ -112,17 +139,37 @@ fn pending(cluster: &Cluster) -> Option<&Wanted> {
 /// Gives the first instance's pod access to the repository and the annotation [`ANNOTATION_HASH`]. A pod that is
 /// created after the restore gets neither.
 pub(super) fn prepare_pod(cluster: &Cluster, instance: &str, metadata: &mut ObjectMeta, pod: &mut PodSpec) {
-    let is_first = cluster.status.instances.first().is_some_and(|first| first.name == instance);
-    if let Some(wanted) = pending(cluster).filter(|_| is_first) {
+    if let Some(wanted) = pending(cluster).filter(|_| is_first(cluster, instance)) {
+        if wanted.kind == Kind::Check && wanted.spec.repository.volume.is_some() {
+            // It takes the place of a standby's volume with the source's repository.
+            pod.volumes.get_or_insert_default().retain(|volume| volume.name != VOLUME);
+            let mounts = pod.containers.first_mut().and_then(|it| it.volume_mounts.as_mut());
+            mounts.into_iter().for_each(|mounts| mounts.retain(|mount| mount.name != VOLUME));
+        }
         repository::add_access(&wanted.spec.repository, false, metadata, pod);
         metadata.annotations.get_or_insert_default().insert(ANNOTATION_HASH.to_owned(), wanted.hash());
     }
 }
 
-/// Checks whether a pod whose [`ANNOTATION_HASH`] is `hash` must be replaced, because it may be restoring to a target
-/// that the spec no longer has.
-pub(super) fn is_outdated(cluster: &Cluster, hash: &str) -> bool {
-    pending(cluster).is_some_and(|wanted| wanted.hash() != hash)
+fn is_first(cluster: &Cluster, instance: &str) -> bool {
+    cluster.status.instances.first().is_some_and(|first| first.name == instance)
+}
+
+/// Checks whether an instance's pod, whose [`ANNOTATION_HASH`] is `hash`, must be replaced before it has clients.
+///
+/// It may be restoring to a target that the spec no longer has, or lack access to the repository. After a mere check, it
+/// must not keep a repository's ServiceAccount, or a volume that the archiver needs on another node.
+pub(super) fn is_outdated(cluster: &Cluster, instance: &Instance, hash: Option<&String>) -> bool {
+    let Some(wanted) = pending(cluster) else { return false };
+    let repository = &wanted.spec.repository;
+    let needs_access = repository.volume.is_some() || repository.service_account_name.is_some();
+    let has_data = instance.report.as_ref().is_some_and(|report| report.has_data);
+    match hash {
+        Some(_) if wanted.kind == Kind::Check && has_data => needs_access,
+        _ if instance.had_data() => false,
+        Some(hash) => *hash != wanted.hash(),
+        None => needs_access && !has_data && is_first(cluster, &cluster.instance_name(instance.number)),
+    }
 }
 
 /// Describes the running restore.
@@ -136,7 +183,8 @@ pub(super) fn progress(state: &State) -> Option<String> {
 
 /// Returns `status.restore`, which is `None` until the restore has an outcome and never changes afterward.
 pub(super) fn status(cluster: &Cluster, state: &State) -> Option<RestoreStatus> {
-    let Some(wanted) = pending(cluster) else { return cluster.status.restore.clone() };
+    let wanted = pending(cluster).filter(|wanted| wanted.kind != Kind::Check);
+    let Some(wanted) = wanted else { return cluster.status.restore.clone() };
     let skipped = |why: &str| {
         Some(RestoreStatus {
             phase: RestorePhase::Skipped,
@@ -145,15 +193,13 @@ pub(super) fn status(cluster: &Cluster, state: &State) -> Option<RestoreStatus> 
         })
     };
     if cluster.status.instances.is_empty() && state.instances.iter().any(Instance::had_data) {
-        return skipped(
-            "an earlier MysqlCluster with this name has left volumes with data, which the cluster uses; to restore, \
-             choose another name",
-        );
+        // With `spec.restore`, `origin` has checked that this data came from the same request.
+        return skipped("the cluster uses the volumes of an earlier MysqlCluster with this name");
     }
     let report = state.instances.iter().filter_map(|instance| instance.report.as_ref()).find(|it| it.has_data)?;
     let Some(Restored { history, backup, replayed, last_commit, gtids }) = &report.restored else {
         return skipped("the repository has no backup of this cluster; it has started empty")
-            .filter(|_| wanted.automatic);
+            .filter(|_| wanted.kind == Kind::Automatic);
     };
     let last = last_commit.as_ref().map(|time| format!(", the last committed at {time}")).unwrap_or_default();
     let notes: String = report.restore_notes.iter().map(|note| format!("{WARNING}{note}")).collect();
@@ -198,24 +244,40 @@ mod tests {
     }
 
     #[test]
-    fn automatic_restore_applies_only_to_a_cluster_that_has_never_had_data() {
+    fn repository_matters_only_to_a_cluster_that_has_never_had_data() {
         let restores = |enabled: bool, version: Option<&str>| {
             let backup = json!({ "volume": { "claimName": "c" }, "autoRestore": enabled });
             let instance = json!({ "name": "shop-1", "membership": "Pending", "state": "", "version": version });
             new_cluster(&json!({ "spec": { "backup": backup }, "status": { "instances": [instance] } }))
                 .restore
-                .is_some()
+                .map(|wanted| wanted.kind)
         };
-        assert!(restores(true, None));
-        assert!(!restores(true, Some("8.4.2")));
-        assert!(!restores(false, None));
+        assert_eq!([restores(true, None), restores(false, None)], [Some(Kind::Automatic), Some(Kind::Check)]);
+        assert_eq!([restores(true, Some("8.4.2")), restores(false, Some("8.4.2"))], [None; 2]);
+    }
+
+    /// Returns the first instance of a new cluster.
+    fn first(has_data: bool) -> Instance {
+        let mut instance = member(1);
+        (instance.record.version, instance.report.as_mut().unwrap().has_data) = (None, has_data);
+        instance
+    }
+
+    #[test]
+    fn pod_has_the_volume_of_the_repository_only_until_the_check_has_passed() {
+        let cluster = new_cluster(&json!({ "spec": { "backup": { "volume": { "claimName": "c" } } } }));
+        let hash = cluster.restore.as_ref().map(Wanted::hash);
+        let outdated = |has_data| [hash.as_ref(), None].map(|hash| is_outdated(&cluster, &first(has_data), hash));
+        assert_eq!([outdated(false), outdated(true)], [[false, true], [true, false]]);
+        assert!(status(&cluster, &writable_state(vec![first(true)])).is_none());
     }
 
     #[test]
     fn upgrade_keeps_the_hash_of_a_running_restore() {
         let restore = json!({ "gcs": { "bucket": "backups", "endpoint": "https://gcs" }, "skipGtids": "a:1" });
         let released = json!([{ "gcs": { "bucket": "backups" } }, ["a:1", "https://gcs", null]]);
-        assert!(!is_outdated(&new_cluster(&json!({ "spec": { "restore": restore } })), &digest(&released)));
+        let cluster = new_cluster(&json!({ "spec": { "restore": restore } }));
+        assert!(!is_outdated(&cluster, &first(false), Some(&digest(&released))));
     }
 
     #[test]
@@ -227,11 +289,11 @@ mod tests {
         };
         assert!(hash_of("shop-2").is_none());
         let (hash, mut changed) = (hash_of("shop-1").unwrap(), restoring_to("tuesday"));
-        assert!(!is_outdated(&restoring_to("monday"), &hash));
-        assert!(is_outdated(&changed, &hash));
+        assert!(!is_outdated(&restoring_to("monday"), &first(false), Some(&hash)));
+        assert!(is_outdated(&changed, &first(false), Some(&hash)));
         changed.status.restore =
             Some(RestoreStatus { phase: RestorePhase::Succeeded, message: String::new(), gtids: None });
-        assert!(!is_outdated(&changed, &hash));
+        assert!(!is_outdated(&changed, &first(false), Some(&hash)));
     }
 
     #[test]

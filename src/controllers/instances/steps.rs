@@ -20,8 +20,9 @@ use super::{
     accounts::Generated,
     admission, architecture, init_sql, objects,
     observe::{Found, Observed},
+    origin,
     pod::PodBuilder,
-    retained,
+    restore, retained,
     spec::Cluster,
     standby::{self, source::Routes},
     switchover,
@@ -156,9 +157,7 @@ impl Executor<'_> {
         for check in self.observed.checks.iter().filter(|check| Some(&check.name) != pending.as_ref()) {
             self.delete::<Pod, _>(Some(check)).await?;
         }
-        let unwanted = |number: &u32| {
-            self.instance(*number).is_none_or(|it| self.observed.outdated_restores.contains(number) && !it.had_data())
-        };
+        let unwanted = |number: &u32| self.instance(*number).is_none_or(|it| self.has_outdated_restore(it));
         for (_, pod) in self.observed.pods.iter().filter(|(number, pod)| unwanted(number) && !pod.state.deleting) {
             self.delete::<Pod, _>(Some(pod)).await?;
         }
@@ -171,6 +170,10 @@ impl Executor<'_> {
         }
         self.adopt_pods().await?;
         self.update_claims().await
+    }
+
+    fn has_outdated_restore(&self, instance: &Instance) -> bool {
+        restore::is_outdated(self.cluster, instance, self.observed.restores.get(&instance.number))
     }
 
     /// Makes the cluster the owner of the pods that Velero has restored. They are not recreated, because Velero may
@@ -186,8 +189,9 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Makes the claims' owners match `whenDeleted`, and records their nodes and sizes.
+    /// Makes the claims' owners match `whenDeleted`, and records their nodes, their sizes and the origin of their data.
     async fn update_claims(&self) -> Result<(), Failure> {
+        let origin = origin::of_data(self.cluster, self.observed);
         for (number, Found { state: claim, .. }) in
             self.observed.claims.iter().filter(|(_, it)| !it.state.claim.deleting)
         {
@@ -196,7 +200,10 @@ impl Executor<'_> {
             let node = node.filter(|node| claim.claim.bound && claim.last_node.as_ref() != Some(node));
             let size = (!claim.has_size).then(|| claim.request.to_string());
             let annotations = [(objects::ANNOTATION_NODE, node), (objects::ANNOTATION_SIZE, size)];
-            let annotations = BTreeMap::from_iter(annotations.into_iter().filter(|(_, value)| value.is_some()));
+            let mut annotations = BTreeMap::from_iter(annotations.into_iter().filter(|(_, value)| value.is_some()));
+            if claim.retained.is_none() && claim.origin != origin {
+                annotations.insert(objects::ANNOTATION_ORIGIN, origin.clone());
+            }
             if owners != claim.owners || !annotations.is_empty() {
                 let metadata =
                     json!({ "ownerReferences": owners, "annotations": annotations, "resourceVersion": claim.version });
@@ -257,6 +264,9 @@ impl Executor<'_> {
         }
         let accounts = Accounts { ensure: generated.wanted(), drop: Vec::new() };
         match &self.cluster.restore {
+            Some(_) if self.instance(number).is_some_and(|it| self.has_outdated_restore(it)) => {
+                Err(Failure::Transient("the first pod was not created for this repository".to_owned()))
+            }
             Some(wanted) => self.send(number, protocol::RESTORE, &Box::pin(wanted.order(self, accounts)).await?).await,
             None if self.cluster.status.restore.is_some() => {
                 let message =
@@ -388,7 +398,7 @@ impl Executor<'_> {
             Step::Bootstrap(number) if self.cluster.status.standby.as_ref().is_some_and(model::is_read_only) => {
                 (number, "Copying", "copying the source for the cluster's first server".to_owned())
             }
-            Step::Bootstrap(number) if self.cluster.restore.is_some() => {
+            Step::Bootstrap(number) if restore::is_wanted(self.cluster) => {
                 (number, "Restoring", "reading the repository for the cluster's first server".to_owned())
             }
             Step::Bootstrap(number) => (number, "Bootstrapping", "creating the cluster's first server".to_owned()),

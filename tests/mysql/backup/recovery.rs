@@ -20,7 +20,8 @@ use super::lab::{CHECKSUMS, HISTORY, Lab, Tiny, execute};
 use crate::instance::pod::BATON;
 
 fn automatic(lab: &Lab, namespace: &str) -> RestoreOrder {
-    let cluster = Automatic { namespace: namespace.into(), name: "shop".into(), scripts: Vec::new() };
+    let cluster =
+        Automatic { namespace: namespace.into(), name: "shop".into(), scripts: Vec::new(), check_only: false };
     RestoreOrder { automatic: Some(cluster), ..lab.order(Target::Latest) }
 }
 
@@ -76,6 +77,24 @@ async fn automatic_restore_starts_empty_only_if_the_bucket_shows_that_it_is() {
     assert!(run(BATON, &["repository", "list", "--url", &own]).unwrap().starts_with(&format!("history {HISTORY}\n")));
     let refusal = archiver.command(&["delete", "--history", HISTORY, "--yes"]).unwrap_err().to_string();
     assert!(refusal.contains("in the last 15 minutes"), "{refusal}");
+}
+
+#[tokio::test]
+async fn cluster_that_asks_for_no_restore_starts_empty_only_if_the_bucket_shows_no_backup_of_it() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    drop(lab.protect().await);
+    let check = |namespace: &str| {
+        let order = automatic(&lab, namespace);
+        RestoreOrder { automatic: order.automatic.clone().map(|it| Automatic { check_only: true, ..it }), ..order }
+    };
+    let pod = lab.pod();
+    let refusal = execute(&pod, &check("prod")).await.unwrap_err();
+    assert!([HISTORY, "autoRestore", "unused prefix"].iter().all(|part| refusal.contains(part)), "{refusal}");
+    let mut unreadable = check("prod");
+    unreadable.request.repository.location = Location::Directory(pod.path("absent"));
+    assert!(execute(&pod, &unreadable).await.unwrap_err().contains("only if the repository"));
+    // A cluster with the same name in another namespace is another cluster.
+    assert_eq!(execute(&pod, &check("staging")).await.unwrap().restored, None);
 }
 
 #[tokio::test]

@@ -1,13 +1,13 @@
 //! Decides which histories a restore reads, and waits until their archive has reached the restore's target.
 
 use baton_backup::{
-    Result,
+    Kind, Result,
     catalog::Catalog,
     head,
-    histories::{self, Opened},
+    histories::{self, Lineage, Opened},
     locate,
     plan::{Plan, Target},
-    protocol::RestoreOrder,
+    protocol::{Automatic, RestoreOrder},
     repository::Repository,
 };
 use baton_core::model::gtid::GtidSet;
@@ -30,7 +30,7 @@ impl Source {
         let (request, mut notes) = (&order.request, Vec::new());
         let (base, mut later) = match &order.automatic {
             Some(cluster) => {
-                let lineage = histories::lineage(prefix, &cluster.namespace, &cluster.name).await?;
+                let lineage = Box::pin(own_histories(prefix, cluster)).await?;
                 notes.extend(
                     lineage
                         .unusable
@@ -87,6 +87,20 @@ impl Source {
         }
         stages.iter_mut().for_each(|(_, plan)| plan.skip = self.skip.clone());
         Ok(stages)
+    }
+}
+
+/// Returns the histories of the earlier clusters with this namespace and name, if the spec lets Baton restore them.
+async fn own_histories(prefix: &Repository, cluster: &Automatic) -> Result<Lineage> {
+    let Automatic { namespace, name, check_only, .. } = cluster;
+    let lineage = histories::lineage(prefix, namespace, name).await?;
+    match lineage.histories.last() {
+        Some((Opened { id, .. }, _)) if *check_only => Err(Kind::TargetUnreachable.error(format!(
+            "it has backups of an earlier {namespace}/{name} in the history {id}; to restore those, set \
+             spec.backup.autoRestore to true"
+        ))),
+        None if !*check_only => histories::require_no_namesake(prefix, namespace, name).await.map(|()| lineage),
+        _ => Ok(lineage),
     }
 }
 

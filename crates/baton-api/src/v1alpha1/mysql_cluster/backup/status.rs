@@ -74,7 +74,7 @@ pub struct StoredBackup {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreStatus {
-    /// Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those, or
+    /// Succeeded: the data came from the repository. Skipped: the cluster found volumes with data, or
     /// backup.autoRestore found no backup.
     pub phase: RestorePhase,
 
