@@ -168,6 +168,7 @@ async fn complete_start(manager: &Manager) -> Result<bool, SqlError> {
     }
     // Every report in the phase `Running` must include the accounts and the state of the buffer pool.
     status::read_accounts(manager).await?;
+    super::configure::verify(manager).await?;
     warm_up::read(manager, Duration::ZERO).await?;
     Ok(true)
 }
