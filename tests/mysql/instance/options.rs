@@ -22,8 +22,8 @@ on_series! {
 /// Values that are in effect, although MySQL shows them differently.
 const RESPELLED: [(&str, &str); 11] = [
     ("back_log", "0"),
-    ("character_set_server", "utf8"),
-    ("collation_server", "utf8_general_ci"),
+    ("character_set_server", "LATIN1"),
+    ("collation_server", "latin1_BIN"),
     ("completion_type", "0"),
     ("innodb_flush_method", "O_DSYNC"),
     ("log_output", "table,file"),
