@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use baton::testing::{
     series::Series,
+    servers::Account,
     topology::{Options, Topology, eventually},
 };
 use baton_proxy::control::Server;
@@ -101,6 +102,39 @@ async fn driver_cancels_its_query_from_another_replica() {
     };
     assert_eq!(tokio::join!(value(&mut sleeper, "SELECT SLEEP(100)"), cancel).0, "1");
     assert_eq!(value(&mut killer, SEEN).await, "3 has 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn driver_cancels_its_query_on_a_replica_that_has_left_the_readers() {
+    let lab = start().await;
+    let mut sleeper = reader(&lab, true).await;
+    let kill = format!("KILL QUERY {}", sleeper.id());
+    let cancel = async {
+        let running = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'";
+        let runs = async || Ok(lab.topology.servers[1].value(running).await? == "1");
+        eventually("the query runs", TIMEOUT, runs).await.unwrap();
+        read_from(&lab, &[3]).await;
+        let mut killer = reader(&lab, true).await;
+        killer.query_drop(kill).await.unwrap();
+        value(&mut killer, SEEN).await
+    };
+    let (slept, seen) = tokio::join!(value(&mut sleeper, "SELECT SLEEP(100)"), cancel);
+    assert_eq!([slept, seen], ["1", "3 has 0"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reader_does_not_wait_for_transactions_that_have_only_begun() {
+    let lab = start().await;
+    let (mut moving, mut owners) = (reader(&lab, true).await, Vec::new());
+    for uuid in ["11111111-1111-1111-1111-111111111111", "22222222-2222-2222-2222-222222222222"] {
+        let mut owner = lab.topology.servers[1].connect(Account::Baton).await.unwrap();
+        owner.query_drop(format!("SET gtid_next = '{uuid}:1'; BEGIN")).await.unwrap();
+        owners.push(owner);
+    }
+    assert_eq!(value(&mut moving, SEEN).await, "2 has 0");
+    lab.front.assign(|it| it.settings.hold_timeout_ms = 5000).await;
+    read_from(&lab, &[3]).await;
+    assert_eq!(value(&mut moving, SEEN).await, "3 has 0");
 }
 
 #[tokio::test(flavor = "multi_thread")]

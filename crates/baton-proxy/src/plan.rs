@@ -12,6 +12,9 @@ use crate::{
     protocol::auth::Password,
 };
 
+/// Number of former servers of readers that a plan remembers.
+const FORMER_MAX: usize = 64;
+
 /// The state that all connections of a proxy share.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Plan {
@@ -25,6 +28,8 @@ pub(crate) struct Plan {
     pub(crate) hold: Hold,
     /// The servers of a plan for readers. Such a plan has no primary and no holds, and its generation never changes.
     pub(crate) readers: Option<Arc<[Arc<Server>]>>,
+    /// The servers that have left `readers`, latest first. A query can still run there.
+    former_readers: Arc<[Arc<Server>]>,
     /// The servers that have failed, in a plan for readers.
     pub(crate) failed: Arc<[ServerAddr]>,
     /// `None` before the first assignment.
@@ -94,6 +99,24 @@ impl Plan {
     /// Returns the server for a new connection, or for one that moves.
     pub(crate) fn target(&self) -> Option<Arc<Server>> {
         self.readers.as_deref().map_or(self.primary.as_ref(), fastrand::choice).cloned()
+    }
+
+    /// Replaces the servers of a plan for readers.
+    pub(crate) fn set_readers(&mut self, servers: Option<Arc<[Arc<Server>]>>) {
+        let has_left =
+            |server: &&Arc<Server>| servers.iter().flat_map(|all| all.iter()).all(|it| it.address != server.address);
+        let former = self.known_readers().filter(has_left).take(FORMER_MAX).cloned().collect();
+        (self.former_readers, self.readers) = (former, servers);
+    }
+
+    fn known_readers(&self) -> impl Iterator<Item = &Arc<Server>> {
+        self.readers.iter().flat_map(|all| all.iter()).chain(self.former_readers.iter())
+    }
+
+    /// Returns the server at `address` if a reader may go there for a `KILL`. The address can come from a peer, which is not
+    /// authenticated, so the client's password goes only to a server that the operator has named.
+    pub(crate) fn visitable(&self, address: &ServerAddr) -> Option<Arc<Server>> {
+        self.known_readers().find(|it| it.address == *address && !self.failed.contains(address)).cloned()
     }
 
     /// Checks whether readers should leave `server`, and have another one.

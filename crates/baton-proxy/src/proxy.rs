@@ -215,7 +215,8 @@ impl Proxy {
             let servers = servers.map(|all| all.into_iter().map(Arc::new).collect()).or(current.readers.clone());
             current.access.clone_from(&plan.access);
             let has_changed = current.readers != servers || *current.failed != failed;
-            (current.readers, current.failed) = (servers, failed.into());
+            current.set_readers(servers);
+            current.failed = failed.into();
             has_changed
         });
     }

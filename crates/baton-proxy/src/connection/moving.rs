@@ -113,7 +113,7 @@ impl Connection {
             self.read_state(true).await?;
         }
         if self.is_reader() && self.session.obstacle().is_none() {
-            match self.ask(&[position::request()]).await.as_deref().and_then(position::of) {
+            match self.read_seen().await {
                 None => self.session.pin(Reason::UnknownState),
                 seen => self.seen = seen,
             }
@@ -122,6 +122,17 @@ impl Connection {
             drop(timeout(QUIT_TIMEOUT, upstream.quit_and_wait()).await);
         }
         Ok(())
+    }
+
+    /// Returns the transactions that a reader may have seen on its server. One that is visible counts as executed a moment
+    /// later, so one that is still in progress after a second is not visible.
+    async fn read_seen(&mut self) -> Option<String> {
+        let first = position::of(&self.ask(&[position::request()]).await?)?;
+        if first.owned.is_empty() {
+            return Some(first.executed);
+        }
+        let answers = self.ask(&[position::wait_for(&first.owned), position::request()]).await?;
+        position::of(&answers).filter(|_| !answers.iter().any(Answer::failed)).map(|later| later.executed)
     }
 
     /// Tries once to continue the session on `server`, or else on the plan's. Returns false if it is not available yet. A
@@ -170,8 +181,7 @@ impl Connection {
 
     /// Takes a reader to the replica at `address` for one command, if it can move there.
     pub(super) async fn visit(&mut self, address: &ServerAddr) -> Result<(), End> {
-        let server =
-            self.plan.borrow().readers.iter().flat_map(|all| all.iter()).find(|it| it.address == *address).cloned();
+        let server = self.plan.borrow().visitable(address);
         if server.is_none() || !self.link().is_releasable(&self.session) {
             return Ok(());
         }

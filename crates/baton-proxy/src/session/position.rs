@@ -2,23 +2,37 @@
 
 use super::sql::{Answer, Request};
 
-/// Returns the query for all transactions that a server may have shown. One is visible a moment before it counts as
-/// executed, so those in progress come first.
+const UUID_LEN: usize = 36;
+
+/// The transactions of a server.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Position {
+    /// Those in progress. One is visible a moment before it counts as executed, but an applier can also have just begun it.
+    pub(crate) owned: String,
+    pub(crate) executed: String,
+}
+
+/// Returns the query for a [`Position`]. It reads the transactions in progress first, so that it misses none that commits.
 pub(crate) fn request() -> Request {
-    Request::Query(b"SELECT CAST(CONCAT(@@GLOBAL.gtid_owned, ',', @@GLOBAL.gtid_executed) AS BINARY) LIMIT 1".into())
+    Request::Query(b"SELECT CAST(CONCAT(@@GLOBAL.gtid_owned, '/', @@GLOBAL.gtid_executed) AS BINARY) LIMIT 1".into())
 }
 
-/// Returns the GTID set in the answer to [`request`].
-pub(crate) fn of(answers: &[Answer]) -> Option<String> {
-    parse(answers.first()?.value(0))
+/// Returns the position in the last answer, which is that to [`request`].
+pub(crate) fn of(answers: &[Answer]) -> Option<Position> {
+    parse(answers.last()?.value(0))
 }
 
-/// Removes line breaks, and the thread ID after each GTID in `gtid_owned`.
-fn parse(text: &[u8]) -> Option<String> {
-    let mut parts = str::from_utf8(text).ok().filter(|text| !text.is_empty())?.split('#');
-    let (first, rest) = (parts.next(), parts.map(|part| part.trim_start_matches(|it: char| it.is_ascii_digit())));
-    let set = String::from_iter(first.into_iter().chain(rest)).replace('\n', "");
-    set.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-:,_".contains(&byte)).then_some(set)
+fn parse(text: &[u8]) -> Option<Position> {
+    let text = str::from_utf8(text).ok()?.replace('\n', "");
+    let is_safe = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-:,_#/".contains(&byte));
+    let (owned, executed) = text.split_once('/').filter(|_| is_safe)?;
+    // `gtid_owned` has a thread ID after each GTID, and nothing between that and the next UUID.
+    let field = |field: &str| match field.split_once('#') {
+        Some((number, rest)) if rest.len() > UUID_LEN => format!("{number},{}", &rest[rest.len() - UUID_LEN..]),
+        Some((number, _)) => number.to_owned(),
+        None => field.to_owned(),
+    };
+    Some(Position { owned: Vec::from_iter(owned.split(':').map(field)).join(":"), executed: executed.to_owned() })
 }
 
 /// Returns a query that waits up to a second until the server has executed `set`.
@@ -36,8 +50,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn set_includes_the_transactions_in_progress() {
-        assert_eq!(parse(b"a:8#12:9#13,a:1-7,\nb:tag:1").as_deref(), Some("a:8:9,a:1-7,b:tag:1"));
-        assert_eq!([parse(b""), parse(b"a:1'")], [None, None]);
+    fn thread_ids_are_not_taken_for_a_part_of_the_next_uuid() {
+        let [a, b] = ["11111111-1111-1111-1111-111111111111", "22222222-2222-2222-2222-222222222222"];
+        let position = parse(format!("{a}:8#12:9#13{b}:7#4{b}:tag:7#24/{a}:1-7,\n{b}:1").as_bytes()).unwrap();
+        assert_eq!(
+            position,
+            Position { owned: format!("{a}:8:9,{b}:7,{b}:tag:7"), executed: format!("{a}:1-7,{b}:1") }
+        );
+        assert_eq!(parse(b"/"), Some(Position { owned: String::new(), executed: String::new() }));
+        assert_eq!([parse(b""), parse(b"/a:1'")], [None, None]);
     }
 }
