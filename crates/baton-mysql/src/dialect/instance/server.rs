@@ -121,7 +121,9 @@ pub fn purge_to(first_kept: &str) -> String {
 
 /// Builds the statement that adds `gtids` to `gtid_purged`, except those that the server has executed or is committing.
 pub fn mark_purged(gtids: &str) -> String {
-    let used = "CONCAT_WS(',', @@global.gtid_executed, REGEXP_REPLACE(@@global.gtid_owned, '#[0-9]+', ''))";
+    // `gtid_owned` has a thread ID after each GTID, and nothing between that and the next UUID.
+    let separated = "REGEXP_REPLACE(@@global.gtid_owned, '([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})', ',$1')";
+    let used = format!("CONCAT_WS(',', @@global.gtid_executed, REGEXP_REPLACE({separated}, '#[0-9]+', ''))");
     format!("SET GLOBAL gtid_purged = CONCAT('+', GTID_SUBTRACT({}, {used}))", quote(gtids))
 }
 
