@@ -15,7 +15,7 @@ mod obstacles;
 mod promotion;
 mod providers;
 mod series;
-mod values;
+pub(crate) mod values;
 
 use std::{sync::Mutex, time::Duration};
 

@@ -60,7 +60,7 @@ pub(crate) struct Catalog {
 impl Catalog {
     /// Returns the tables by name, each with the part of its definition that only DDL changes.
     pub(crate) fn table_definitions(&self) -> Vec<(TableName, Vec<u8>)> {
-        let mut all = Vec::from_iter(self.tables.iter().map(|it| (it.name.clone(), it.stable_definition())));
+        let mut all = Vec::from_iter(self.tables.iter().map(|it| (it.name.clone(), it.split_definition().0)));
         all.sort();
         all
     }
@@ -111,6 +111,11 @@ impl Table {
         self.columns.iter().filter(|column| column.generated.is_none())
     }
 
+    /// Returns the written columns of the type JSON.
+    pub(crate) fn json_columns(&self) -> impl Iterator<Item = &Column> {
+        self.written_columns().filter(|column| column.encoding() == Encoding::Json)
+    }
+
     /// Returns the leading columns of the primary key by which the table can be split into ranges.
     pub(crate) fn range_key(&self) -> impl Iterator<Item = &Column> {
         self.primary_key.iter().map_while(|(name, ordered)| {
@@ -118,12 +123,13 @@ impl Table {
         })
     }
 
-    /// Returns the definition without the next `AUTO_INCREMENT` value, which changes without DDL.
-    fn stable_definition(&self) -> Vec<u8> {
+    /// Splits the definition into the part that only DDL changes, and the next `AUTO_INCREMENT` value.
+    pub(crate) fn split_definition(&self) -> (Vec<u8>, Option<u64>) {
         let (text, option) = (&self.definition, " AUTO_INCREMENT=");
-        let Some(at) = find_unquoted(text, option) else { return text.clone() };
-        let digits = text[at + option.len()..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-        replace(text, at..at + option.len() + digits, "")
+        let Some(at) = find_unquoted(text, option) else { return (text.clone(), None) };
+        let start = at + option.len();
+        let end = start + text[start..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+        (replace(text, at..end, ""), String::from_utf8_lossy(&text[start..end]).parse().ok())
     }
 
     /// Checks whether `other` has the same columns. MySQL's versions print equal definitions differently.
@@ -253,6 +259,47 @@ pub(crate) struct Object {
 impl fmt::Display for Object {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind.keyword().to_lowercase(), self.name)
+    }
+}
+
+/// A trigger, and the table that fires it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Trigger {
+    pub(crate) table: TableName,
+    pub(crate) object: Object,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ForeignKey {
+    pub(crate) name: String,
+    pub(crate) child: TableName,
+    pub(crate) columns: Vec<String>,
+    pub(crate) parent: TableName,
+    pub(crate) parent_columns: Vec<String>,
+    /// A rule such as `CASCADE`.
+    pub(crate) on_delete: String,
+    pub(crate) on_update: String,
+    /// Whether the parent exists. It can be dropped with `foreign_key_checks = 0`.
+    pub(crate) has_parent: bool,
+}
+
+impl ForeignKey {
+    /// Checks whether `other` has the same name in the same table.
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        (&self.child, &self.name) == (&other.child, &other.name)
+    }
+
+    /// Describes the key with all that a user needs to create it.
+    pub(crate) fn outline(&self) -> String {
+        let Self { name, child, parent, on_delete, on_update, .. } = self;
+        let (own, theirs, table) = (self.columns.join(","), self.parent_columns.join(","), &child.name);
+        format!("{name} of {table} ({own}) REFERENCES {parent} ({theirs}) ON DELETE {on_delete} ON UPDATE {on_update}")
+    }
+}
+
+impl fmt::Display for ForeignKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "foreign key {} of {}", self.name, self.child)
     }
 }
 

@@ -44,9 +44,6 @@ pub struct Differences {
     pub compared_tables: u64,
     /// Number of the source's rows in these tables.
     pub compared_rows: u64,
-    /// The tables in which dates, times or binary strings inside JSON values have become strings with the same text.
-    #[serde(default)]
-    pub retyped: Vec<TableName>,
 }
 
 impl Differences {
@@ -54,13 +51,6 @@ impl Differences {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty()
-    }
-
-    /// Describes [`Differences::retyped`], unless it is empty.
-    #[must_use]
-    pub fn warning(&self) -> Option<String> {
-        let names = Some(list(&self.retyped)).filter(|names| !names.is_empty())?;
-        Some(format!("dates, times or binary strings inside the JSON values of {names} have become JSON strings"))
     }
 }
 
@@ -85,8 +75,6 @@ pub(crate) struct Outcome {
     source: u64,
     local: u64,
     pub(crate) equal: bool,
-    /// Whether the source has more JSON values that their text does not reproduce.
-    pub(crate) retyped: bool,
 }
 
 /// Compares the table lists, the columns and the rows of two snapshots. The applier may run in the meantime.
@@ -112,20 +100,18 @@ pub async fn compare(
     let outcomes = source.guard.protect(local.guard.protect(try_join_all(workers))).await?;
     let mut totals = BTreeMap::new();
     for (name, outcome) in outcomes.into_iter().flatten() {
-        let total = totals.entry(name).or_insert(Outcome { source: 0, local: 0, equal: true, retyped: false });
+        let total = totals.entry(name).or_insert(Outcome { source: 0, local: 0, equal: true });
         total.source += outcome.source;
         total.local += outcome.local;
         total.equal &= outcome.equal;
-        total.retyped |= outcome.retyped;
     }
     let compared_rows = totals.values().map(|total| total.source).sum();
-    let retyped = totals.iter().filter(|(_, total)| total.retyped).map(|(name, _)| (*name).clone()).collect();
     let unequal = totals.into_iter().filter(|(_, total)| !total.equal);
     tables.extend(
         unequal.map(|(name, Outcome { source, local, .. })| (name.clone(), Difference::Rows { source, local })),
     );
     tables.sort_by(|(left, _), (right, _)| left.cmp(right));
-    Ok(Differences { tables, compared_tables: common.len() as u64, compared_rows, retyped })
+    Ok(Differences { tables, compared_tables: common.len() as u64, compared_rows })
 }
 
 /// The local server may have transactions of its own, but no more and no fewer of the source's.
@@ -184,18 +170,13 @@ pub(crate) async fn compare_piece(
     piece: &Piece<'_>,
     local_is_snapshot: bool,
 ) -> Result<Outcome> {
-    let query = sql::rows::checksum(piece.table, &piece.range, source.version.series() == (5, 7));
+    let query = sql::rows::checksum(piece.table, &piece.range, source.is_57());
     let (what, releasing) = (format!("compute a checksum of {}", piece.table.name), sql::locks::then_release(&query));
     let (action, local_query) =
         (Action::confidential(&what, SCAN), if local_is_snapshot { &releasing } else { &query });
     let (source, local) = tokio::try_join!(source.first(action, &releasing), local.first(action, local_query))?;
     let (is_read, source, local) = (source.is_some(), source.unwrap_or_default(), local.unwrap_or_default());
-    Ok(Outcome {
-        source: source.number(0),
-        local: local.number(0),
-        equal: is_read && (0..2).all(|index| source.bytes(index) == local.bytes(index)),
-        retyped: source.number(2) > local.number(2),
-    })
+    Ok(Outcome { source: source.number(0), local: local.number(0), equal: is_read && source == local })
 }
 
 #[cfg(test)]

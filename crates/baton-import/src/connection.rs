@@ -203,6 +203,10 @@ pub(crate) struct Written {
 }
 
 impl Connection {
+    pub(crate) fn is_57(&self) -> bool {
+        self.version.series() == (5, 7)
+    }
+
     pub(crate) async fn rows(&mut self, action: Action<'_>, text: &str) -> Result<Vec<Record>> {
         let rows: Vec<Row> = action.run(self.side, self.conn.query(text)).await?;
         Ok(rows.into_iter().map(Record::from).collect())

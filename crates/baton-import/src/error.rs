@@ -41,6 +41,8 @@ pub(crate) mod code {
     pub(crate) const LOCK_TIMEOUT: u16 = 1205;
     pub(crate) const DEADLOCK: u16 = 1213;
     pub(crate) const INTERRUPTED: u16 = 1317;
+    /// The server has become read-only, has gone offline, or has killed the statement.
+    pub(crate) const DEMOTED: &[u16] = &[1290, 1836, 3032, INTERRUPTED];
     /// `XA RECOVER` without `XA_RECOVER_ADMIN`.
     pub(crate) const XA_DENIED: u16 = 1401;
     pub(crate) const DEFINITION_CHANGED: u16 = 1412;
@@ -79,6 +81,13 @@ impl Error {
             _ => error.message.trim_end_matches('.').to_owned(),
         };
         Self { kind, code: error.code, message: format!("failed to {action}: {cause}{fix}") }
+    }
+
+    /// Checks whether another attempt can succeed, on the server that is the primary by then.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self.kind, ErrorKind::Connection | ErrorKind::Busy | ErrorKind::SchemaChanged)
+            || self.is(code::DEMOTED)
     }
 
     pub(crate) fn is(&self, codes: &[u16]) -> bool {

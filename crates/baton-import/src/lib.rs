@@ -41,7 +41,7 @@ pub use self::{
 pub use self::{
     check::{Details, Variables, forecast, inspect, is_inheritable},
     copy::{
-        back::{Part, Staged, clean_up},
+        back::{Filled, Part, Report, Staged, clean_up},
         try_definitions,
     },
     state::{Bookmark, LeftOut, Privileged, Upstream, mark_session, privileged, upstream},

@@ -5,6 +5,7 @@
 
 pub(crate) mod back;
 pub(crate) mod catalog;
+pub(crate) mod json;
 pub(crate) mod locks;
 pub(crate) mod rows;
 pub(crate) mod server;

@@ -62,7 +62,9 @@ pub(crate) async fn run(session: &mut Session, args: &BackupArgs) -> Result<Comm
     if created.spec.restore_only != args.restore_only {
         let (api, params) = (access.api::<MysqlBackup>(), DeleteParams::default());
         api_call("delete the MysqlBackup", api.delete(&name, &params)).await?;
-        return Err(PluginError::Usage("the installed CRDs cannot restore a table; upgrade Baton".to_owned()));
+        return Err(PluginError::Usage(
+            "the installed CRDs do not know this kind of restore; upgrade Baton".to_owned(),
+        ));
     }
     let hint = format!("the {what} continues; check it with `kubectl -n {} get mysqlbackup {name}`", access.namespace);
     let poll = || async { Ok(progress(&access.get(&name).await?, now())) };

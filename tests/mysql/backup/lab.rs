@@ -92,7 +92,8 @@ impl Lab {
         let history = History { format: FORMAT, id: HISTORY.into(), cluster, uid, created, origin: None };
         let (primary, replicas) =
             (Some(login(&topology.servers[0])), topology.servers[1..].iter().map(login).collect());
-        let sources = Sources { epoch: 1, primary, replicas, incomplete: false, cloning: false };
+        let (full_volume, filters) = (None, [].into());
+        let sources = Sources { epoch: 1, primary, replicas, incomplete: false, cloning: false, full_volume, filters };
         let retention = Retention { window_ms: 86_400_000, min_backups: 2 };
         let assignment =
             Assignment { repository, history, sources, interval_ms: 500, retention, revision: String::new() };

@@ -8,6 +8,9 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::lab::Lab;
+use crate::import::values::{TYPED_JSON, typed_json_facts};
+
+mod replace;
 
 const SCHEMA: &str = r#"CREATE DATABASE shop CHARACTER SET latin1; USE shop;
     CREATE TABLE customers (id INT PRIMARY KEY, name VARCHAR(20));
@@ -132,6 +135,17 @@ async fn documented_rights_suffice_and_a_missing_trigger_fails_the_restore() {
     assert!(error.starts_with("the tables are in place, but") && error.contains("shop.noted"), "{error}");
     assert!(!error.contains("the source"), "{error}");
     assert_eq!(lab.orders("shop").await, lab.orders("old").await);
+    let key = "SELECT TABLE_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_NAME = 'buyer'";
+    assert_eq!(lab.primary().value(key).await.unwrap(), "orders");
+
+    let unseen = "CREATE TABLE app.notes (c INT, FOREIGN KEY (c) REFERENCES shop.customers (id)); \
+        GRANT ALL ON shop_replaced.* TO limited; GRANT ALL ON shop_restored.* TO limited";
+    lab.primary().query(unseen).await.unwrap();
+    let arguments = replace::flag(Some("customers"), Target::Latest);
+    let error = lab.brings_back(&arguments).await.unwrap_err();
+    assert!(error.starts_with("nothing was replaced") && error.contains("app.notes"), "{error}");
+    lab.primary().query("GRANT ALL ON app.* TO limited").await.unwrap();
+    assert!(lab.brings_back(&arguments).await.unwrap().contains("kept 2 foreign keys"));
 }
 
 #[tokio::test]
@@ -147,4 +161,56 @@ async fn large_row_comes_back_to_a_database_with_a_dot() {
     archiver.catches_up(&lab).await;
     lab.brings_back(&flag("a.b", None, "a.b", None)).await.unwrap();
     assert_eq!(lab.primary().value(content).await.unwrap(), before);
+}
+
+#[tokio::test]
+async fn replica_gets_only_definitions_that_it_can_apply() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    let columns = String::from_iter((0..40).map(|number| format!(", c{number} CHAR(255)")));
+    let tables = format!(
+        "SET sql_log_bin = 0, innodb_strict_mode = 0; CREATE TABLE app.wide (id INT PRIMARY KEY{columns}) CHARSET latin1; \
+         CREATE TABLE app.fixed (id INT PRIMARY KEY) ROW_FORMAT = FIXED PARTITION BY HASH (id); INSERT INTO app.fixed VALUES (1)"
+    );
+    for server in &lab.topology.servers {
+        server.query(&format!("SET GLOBAL super_read_only = OFF; {tables}")).await.unwrap();
+    }
+    let (_archiver, replica) = (lab.protect().await, &lab.topology.servers[1]);
+    lab.brings_back(&flag("app", Some("fixed"), "old", Some(Target::Latest))).await.unwrap();
+    lab.topology.caught_up(replica, lab.primary()).await.unwrap();
+    assert_eq!(replica.value("SELECT id FROM old.fixed").await.unwrap(), "1");
+
+    lab.primary().query("SET GLOBAL innodb_strict_mode = OFF").await.unwrap();
+    let wide = flag("app", Some("wide"), "old", Some(Target::Latest));
+    let error = lab.brings_back(&wide).await.unwrap_err();
+    assert!(error.contains("create table wide") && error.contains("innodb_strict_mode off on every server"), "{error}");
+    lab.topology.caught_up(replica, lab.primary()).await.unwrap();
+    replica.query("SET GLOBAL innodb_strict_mode = OFF; STOP REPLICA; START REPLICA").await.unwrap();
+    lab.brings_back(&wide).await.unwrap();
+    lab.topology.caught_up(replica, lab.primary()).await.unwrap();
+}
+
+#[tokio::test]
+async fn typed_json_comes_back_exactly_or_its_table_is_named() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    let archiver = lab.protect().await;
+    // Only a column has the type LONGBLOB.
+    let odd = "INSERT INTO t VALUES (1, 'x'); CREATE TABLE odd (id INT PRIMARY KEY, j JSON); \
+        INSERT INTO odd SELECT id, JSON_ARRAY(data) FROM t";
+    lab.primary().query(&format!("USE app; {TYPED_JSON}; {odd}")).await.unwrap();
+    archiver.catches_up(&lab).await;
+    lab.brings_back(&flag("app", Some("typed"), "old", Some(Target::Latest))).await.unwrap();
+    let facts = async |database| lab.primary().value(&typed_json_facts(database)).await.unwrap();
+    assert_eq!(facts("old").await, facts("app").await);
+    let error = lab.brings_back(&flag("app", Some("odd"), "old", Some(Target::Latest))).await.unwrap_err();
+    assert!(error.contains("other values in odd"), "{error}");
+}
+
+#[tokio::test]
+async fn full_volume_stops_the_copy_of_the_rows() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    let _archiver = lab.protect().await;
+    lab.assignment.sources.full_volume = Some("shop-2".to_owned());
+    let error = lab.brings_back(&flag("app", Some("t"), "old", Some(Target::Latest))).await.unwrap_err();
+    assert!(error.starts_with("the volume of shop-2 is almost full"), "{error}");
+    assert!(lab.primary().query("USE old").await.is_err());
 }

@@ -40,6 +40,23 @@ const QUERIES: [&str; 20] = [
     "CALL legacy('x')",
 ];
 
+/// Creates the table `typed`, whose JSON values have scalars that their text does not reproduce.
+pub(crate) const TYPED_JSON: &str = "CREATE TABLE kinds (ts TIMESTAMP(3), bl BLOB, bi BIT(9), fx BINARY(3), u INT UNSIGNED); \
+    INSERT INTO kinds VALUES ('2020-01-02 03:04:05.678', REPEAT(x'FF00', 50), 257, x'80', 7); \
+    CREATE TABLE typed (id INT PRIMARY KEY, j JSON); \
+    INSERT INTO typed SELECT 1, JSON_OBJECT('t', NOW(), 'b', x'00ff', 'n', JSON_ARRAY(19.99, 19.99e0, u, 7, 1700000000000, \
+        CAST(7 AS DECIMAL), NULL), 'k\\\"\\n', JSON_OBJECT('', CURDATE(), 's', CAST(CURDATE() AS CHAR)), \
+        'c', JSON_ARRAY(ts, bl, bi, fx, CAST('-01:02:03.4' AS TIME(1)))) FROM kinds; \
+    INSERT INTO typed VALUES (2, CAST(CURDATE() AS JSON)), (3, NULL), (4, '[1, 5000000000, 1.5, \"2020-01-01\"]')";
+
+/// Builds the query for the text of each document in `typed`, and the type of each value in it.
+pub(crate) fn typed_json_facts(database: &str) -> String {
+    format!(
+        "SELECT GROUP_CONCAT(IF(n = 1, SHA2(j, 224), ''), IFNULL(JSON_TYPE(v), '-') ORDER BY id, n) FROM {database}.typed, \
+         JSON_TABLE(JSON_EXTRACT(j, '$', '$**.*', '$**[*]'), '$[*]' COLUMNS (n FOR ORDINALITY, v JSON PATH '$')) t"
+    )
+}
+
 pub(super) async fn create(lab: &Lab) {
     lab.source.connect(Account::Baton).await.unwrap().query_drop(include_str!("values.sql")).await.unwrap();
     if lab.source.series() > Series::Mysql57 {

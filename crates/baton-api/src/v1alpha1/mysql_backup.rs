@@ -58,7 +58,7 @@ pub struct MysqlBackupSpec {
     pub test_only: Option<TestTarget>,
 
     /// If set, Baton makes no backup, and copies a table or a database from the repository into the running cluster. It
-    /// overwrites nothing.
+    /// deletes no rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_only: Option<RestoreOnly>,
 }
@@ -80,6 +80,7 @@ impl MysqlBackupSpec {
 
 /// The table or database to bring back.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
 #[doc(hidden)]
 pub struct RestoreOnly {
     /// Name of the database at the restored moment.
@@ -94,6 +95,12 @@ pub struct RestoreOnly {
     /// Database that gets the tables, for example shop_restored. Baton creates it if it does not exist.
     #[schemars(length(min = 1, max = 64))]
     pub into: String,
+
+    /// If set, the restored tables replace those with the same names in into, and take over their foreign keys and
+    /// triggers. The replaced tables move to this database, for example shop_replaced. Default: a name must be free.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub keep_replaced_in: Option<String>,
 
     /// The moment to restore. {} means the end of the archive. Default: just before the last drop or truncation.
     #[serde(default, skip_serializing_if = "Option::is_none")]

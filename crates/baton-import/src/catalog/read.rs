@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{Catalog, Column, Context, Database, Generated, Object, ObjectKind, Table, TableName};
+use super::{Catalog, Column, Context, Database, ForeignKey, Generated, Object, ObjectKind, Table, TableName, Trigger};
 use crate::{
     accounts::{Account, AccountName},
     connection::{Action, Connection, Record, SLOW},
     error::{Error, ErrorKind, Result},
     selection::Selection,
-    sql::{catalog as sql, target::grant_on_column},
+    sql::{back, catalog as sql, target::grant_on_column},
 };
 
 /// The part of a [`Catalog`] to read.
@@ -80,7 +80,7 @@ pub(crate) async fn tables(connection: &mut Connection, selection: &Selection) -
     Ok(tables)
 }
 
-async fn add_histograms(connection: &mut Connection, tables: &mut [Table]) -> Result<()> {
+pub(crate) async fn add_histograms(connection: &mut Connection, tables: &mut [Table]) -> Result<()> {
     if connection.version.series() > (5, 7) {
         let mut tables = BTreeMap::from_iter(tables.iter_mut().map(|table| (table.name.clone(), table)));
         for record in connection.rows(Action::new("list the histograms", SLOW), sql::HISTOGRAMS).await? {
@@ -112,13 +112,44 @@ pub(crate) async fn objects(connection: &mut Connection, selection: &Selection) 
     let mut objects = Vec::new();
     for kind in ObjectKind::ALL {
         let listed = list(connection, selection, kind).await?;
-        let statements = Vec::from_iter(listed.iter().map(|record| sql::show_create(kind.keyword(), &name(record))));
-        let shown = show(connection, "read the definitions of the views and stored programs", &statements).await?;
-        for (listed, shown) in listed.iter().zip(&shown) {
-            objects.push(object(kind, listed, shown)?);
-        }
+        objects.extend(define(connection, kind, &listed).await?);
     }
     Ok(objects)
+}
+
+async fn define(connection: &mut Connection, kind: ObjectKind, listed: &[Record]) -> Result<Vec<Object>> {
+    let statements = Vec::from_iter(listed.iter().map(|record| sql::show_create(kind.keyword(), &name(record))));
+    let shown = show(connection, "read the definitions of the views and stored programs", &statements).await?;
+    listed.iter().zip(&shown).map(|(listed, shown)| object(kind, listed, shown)).collect()
+}
+
+/// Returns the triggers of `tables`, which are in one database, in the order in which they fire.
+pub(crate) async fn triggers(connection: &mut Connection, tables: &[TableName]) -> Result<Vec<Trigger>> {
+    let Some(first) = tables.first() else { return Ok(Vec::new()) };
+    let table = |record: &Record| TableName { database: record.text(0), name: record.text(4) };
+    let mut listed = connection.rows(Action::new("list the triggers", SLOW), &back::triggers(&first.database)).await?;
+    listed.retain(|record| tables.contains(&table(record)));
+    let objects = define(connection, ObjectKind::Trigger, &listed).await?;
+    Ok(listed.iter().zip(objects).map(|(record, object)| Trigger { table: table(record), object }).collect())
+}
+
+/// Returns the foreign keys from and to `tables`.
+pub(crate) async fn foreign_keys(connection: &mut Connection, tables: &[TableName]) -> Result<Vec<ForeignKey>> {
+    if tables.is_empty() {
+        return Ok(Vec::new());
+    }
+    let columns = connection.rows(Action::new("list the foreign keys", SLOW), &back::foreign_keys(tables)).await?;
+    let key = |columns: &[Record]| ForeignKey {
+        name: columns[0].text(4),
+        child: name(&columns[0]),
+        columns: columns.iter().map(|record| record.text(5)).collect(),
+        parent: TableName { database: columns[0].text(2), name: columns[0].text(3) },
+        parent_columns: columns.iter().map(|record| record.text(6)).collect(),
+        on_delete: columns[0].text(7),
+        on_update: columns[0].text(8),
+        has_parent: columns[0].number(9) == 1,
+    };
+    Ok(columns.chunk_by(|left, right| left.0.get(..5) == right.0.get(..5)).map(key).collect())
 }
 
 fn object(kind: ObjectKind, listed: &Record, shown: &Record) -> Result<Object> {

@@ -114,7 +114,8 @@ fn from_57(checked: &mut Checked, catalog: &Catalog) {
     ));
     checked.warnings.extend(finding(
         Topic::Definition,
-        "MySQL 5.7 can print the JSON number 1.0 as 1, which is then copied as an integer; these tables have JSON columns",
+        "MySQL 5.7 does not report the types of the numbers inside JSON, so 1.0 can be copied as an integer and a DECIMAL \
+         as a DOUBLE; these tables have JSON columns",
         tables(|column| column.data_type == "json"),
         "check whether the clients depend on JSON_TYPE",
     ));

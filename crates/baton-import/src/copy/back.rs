@@ -1,20 +1,28 @@
 //! Copies a table or a database from a restored backup to a running primary, through its binary log.
 //!
-//! The tables are filled in the database [`STAGING`] and compared, and one `RENAME TABLE` then moves them to their place.
-//! That statement fails if a name is taken, so nothing is overwritten and no client sees a partial table. The restored
-//! server is discarded afterward, so its tables first move to the same database, where both sides have the same names.
+//! The tables are filled in the database [`STAGING`] and compared, and a [`Swap`] then moves them to their place, so no
+//! client sees a partial table. The restored server is discarded afterward, so its tables first move to the same database,
+//! where both sides have the same names.
+//!
+//! ```text
+//! Part::check -> Part::stage -> Staged::fill -> Staged::publish -> Staged::complete
+//!                                    ^--------- after a failover ---------'
+//! ```
 
+mod fill;
+mod publish;
+mod swap;
+
+use baton_core::model::observation::{FilterKind, Filters};
 use baton_mysql::local::Login;
-use tokio::sync::mpsc;
+use regex::Regex;
 
-use super::{batch::Batch, definitions, rows};
+use self::swap::Swap;
+pub use self::{fill::Filled, publish::Report};
 use crate::{
-    catalog::{Catalog, Object, ObjectKind, TableName, read},
-    compare::compare_piece,
-    connection::{Action, Connection, Endpoint, QUICK, SCAN, SLOW, Source},
+    catalog::{ForeignKey, Object, ObjectKind, Table, TableName, Trigger, read},
+    connection::{Action, Connection, Endpoint, SCAN, SLOW, Source},
     error::{Error, ErrorKind, Result},
-    progress::{Progress, Reporter},
-    ranges::Queue,
     selection::Selection,
     sql::{
         self,
@@ -35,35 +43,66 @@ pub struct Part<'a> {
     pub table: Option<&'a str>,
     /// The database on the primary.
     pub into: &'a str,
+    /// The database that gets the tables whose names are taken in `into`. `None` refuses such a name.
+    pub keep_replaced_in: Option<&'a str>,
 }
 
-/// The tables of a `Part`, ready to be copied from the restored server.
+/// The tables of a `Part` on the restored server, and the state of their copy.
 #[derive(Debug)]
-pub struct Staged {
-    /// Has no databases, so that creating a stored program does not alter one.
-    catalog: Catalog,
+pub struct Staged<'a> {
+    part: Part<'a>,
+    /// The tables in [`STAGING`], with only the foreign keys among them.
+    tables: Vec<Table>,
+    /// The foreign keys from and to the tables, under the names in the backup.
+    keys: Vec<ForeignKey>,
+    triggers: Vec<Trigger>,
+    /// The views, routines and events of a whole database.
+    objects: Vec<Object>,
     collation: String,
-    notes: Vec<String>,
+    /// Whether a server of the cluster has `innodb_strict_mode`.
+    is_strict: bool,
+    /// The swap that may have begun.
+    swap: Option<Swap>,
+    /// Number of the rows in that swap.
+    rows: u64,
+    /// The reason why that swap puts the tables beside those that they should replace.
+    refusal: Option<Error>,
+    /// The keys and triggers that the application had to do without after an interrupted swap.
+    lapsed: Vec<String>,
 }
 
 fn obstacle(message: String) -> Error {
     Error::new(ErrorKind::Obstacle, message)
 }
 
-/// Connects to the primary, takes the lock that guards [`STAGING`], and drops what an earlier attempt has left there.
-async fn connect(primary: &Source) -> Result<Connection> {
+/// Returns the name that `table` would have in `database`.
+fn within(database: &str, table: &TableName) -> TableName {
+    TableName { database: database.to_owned(), name: table.name.clone() }
+}
+
+/// Connects to the primary, and takes the lock that guards [`STAGING`].
+async fn connect(primary: &Source, is_strict: bool) -> Result<Connection> {
     let renamed = |error: Error| Error { message: error.message.replace("the source", "the primary"), ..error };
-    let mut connection = Endpoint::source(primary).connect().await.map_err(renamed)?;
+    let mut connection = Box::pin(Endpoint::source(primary).connect()).await.map_err(renamed)?;
     connection.side = "the primary";
-    if connection.last(Action::new("take the lock of restores", SLOW), &[back::PREPARE, back::LOCK]).await?.number(0)
-        != 1
-    {
+    let statements = [back::prepare(is_strict), back::LOCK.to_owned()];
+    if connection.last(Action::new("take the lock of restores", SLOW), &statements).await?.number(0) != 1 {
         return Err(Error::new(ErrorKind::Busy, "another restore is writing to the primary"));
     }
-    if !connection.rows(STAGE, &back::find_staging()).await?.is_empty() {
-        connection.execute(Action::new("drop the tables of an unfinished restore", SCAN), back::drop_staging()).await?;
-    }
     Ok(connection)
+}
+
+async fn drop_staging(primary: &mut Connection) -> Result<()> {
+    if !primary.rows(STAGE, &back::find_database(STAGING)).await?.is_empty() {
+        primary.execute(Action::new(&format!("drop the database {STAGING}"), SCAN), back::drop_staging()).await?;
+    }
+    Ok(())
+}
+
+/// Selects one database.
+async fn only(connection: &mut Connection, database: &str) -> Result<Selection> {
+    let all = connection.rows(STAGE, &sql::catalog::databases(&Selection::default())).await?;
+    Ok(Selection::without(all.iter().map(|it| it.text(0)).filter(|other| other != database)))
 }
 
 /// Removes the tables of an unfinished copy from the primary.
@@ -71,62 +110,128 @@ async fn connect(primary: &Source) -> Result<Connection> {
 /// # Errors
 /// A statement fails.
 pub async fn clean_up(primary: &Source) -> Result<()> {
-    Box::pin(connect(primary)).await?.close().await;
+    let mut primary = connect(primary, true).await?;
+    drop_staging(&mut primary).await?;
+    primary.close().await;
     Ok(())
 }
 
-impl Part<'_> {
+/// Checks whether one of `servers` has `innodb_strict_mode`, or does not report it.
+async fn is_strict(servers: &[Source]) -> bool {
+    for server in servers {
+        let Ok(mut connection) = Box::pin(Endpoint::source(server).connect()).await else { return true };
+        let value = connection.last(STAGE, &[back::IS_STRICT]).await;
+        connection.close().await;
+        if !value.is_ok_and(|it| it.bytes(0) == b"0") {
+            return true;
+        }
+    }
+    false
+}
+
+/// Checks whether a rule of a filter that lists what to keep covers a table in `database`.
+fn covers(kind: FilterKind, rule: &str, database: &str) -> bool {
+    match kind {
+        FilterKind::DoTable => rule.strip_prefix(database).is_some_and(|rest| rest.starts_with('.')),
+        FilterKind::WildDoTable => {
+            let pattern = regex::escape(&rule.split('.').next().unwrap_or_default().replace('\\', ""));
+            Regex::new(&format!("^{}$", pattern.replace('_', ".").replace('%', ".*")))
+                .is_ok_and(|it| it.is_match(database))
+        }
+        _ => rule == database,
+    }
+}
+
+impl<'a> Part<'a> {
+    /// Checks that `server` does not keep the destination while it drops the rows that are on their way there.
+    ///
+    /// # Errors
+    /// It does, so the rename would stop its applier or leave it with the old table.
+    pub fn check_filters(self, server: &str, filters: &Filters) -> Result<()> {
+        let kinds = [FilterKind::DoDb, FilterKind::DoTable, FilterKind::WildDoTable, FilterKind::BinlogDoDb];
+        let keeps = |kind, database| filters.rules(kind).any(|rule| covers(kind, rule, database));
+        let needed = [Some(STAGING), self.keep_replaced_in].into_iter().flatten();
+        let mut pairs = needed.flat_map(|database| kinds.map(|kind| (kind, database)));
+        match pairs.find(|(kind, database)| keeps(*kind, self.into) && !keeps(*kind, database)) {
+            None => Ok(()),
+            Some((kind, database)) => Err(obstacle(format!(
+                "{server} has {} for the database {}, but not for {database}, so it could not apply the restore; add \
+                 {database} to that filter, or restore into another database",
+                kind.name(),
+                self.into
+            ))),
+        }
+    }
+
     /// Checks that the names are allowed and free, and that the account can write, before a long restore begins.
     ///
     /// # Errors
     /// One of those does not hold.
     pub async fn check(self, primary: &Source) -> Result<()> {
         let is_reserved = |name: &&str| !Selection::without([STAGING]).includes(&name.to_lowercase());
-        if let Some(name) = [self.database, self.into].into_iter().find(is_reserved) {
+        if let Some(name) = [self.database, self.into].into_iter().chain(self.keep_replaced_in).find(is_reserved) {
             return Err(obstacle(format!("the database {name} belongs to MySQL or Baton")));
         }
-        let mut primary = Box::pin(connect(primary)).await?;
-        let taken = primary.rows(STAGE, &back::find_tables(self.into, self.table)).await?;
+        if self.keep_replaced_in.is_some_and(|kept| kept.eq_ignore_ascii_case(self.into)) {
+            return Err(obstacle(format!("the replaced tables cannot stay in {}; name another database", self.into)));
+        }
+        let mut primary = connect(primary, true).await?;
+        drop_staging(&mut primary).await?;
+        let taken =
+            primary.rows(STAGE, &back::find_tables(self.keep_replaced_in.unwrap_or(self.into), self.table)).await?;
         if !taken.is_empty() {
-            let names = list(taken.iter().map(read::name));
-            return Err(obstacle(format!("the cluster already has {names}; restore into another database")));
+            let fix = match self.keep_replaced_in {
+                Some(_) => "drop that, or name another database with --keep-replaced-in",
+                None => "restore into another database, or use --replace",
+            };
+            return Err(obstacle(format!("the cluster already has {}; {fix}", list(taken.iter().map(read::name)))));
         }
         primary.batch(STAGE, &[back::create_database(STAGING, "binary"), back::drop_staging()]).await?;
         primary.close().await;
         Ok(())
     }
 
-    /// Checks whether the primary has a table of the part.
-    ///
-    /// # Errors
-    /// The query fails.
-    pub async fn has_arrived(self, primary: &Source) -> Result<bool> {
-        let mut primary = Box::pin(connect(primary)).await?;
-        let found = primary.rows(STAGE, &back::find_tables(self.into, self.table)).await?;
-        primary.close().await;
-        Ok(!found.is_empty())
-    }
-
-    /// Prepares the restored server for `Staged::copy`, which makes it useless for anything else.
+    /// Prepares the restored server for `Staged::fill`, which makes it useless for anything else. `servers` are those of
+    /// the cluster.
     ///
     /// # Errors
     /// The server lacks the table or the database.
-    pub async fn stage(self, restored: &Login) -> Result<Staged> {
+    pub async fn stage(self, restored: &Login, servers: &[Source]) -> Result<Staged<'a>> {
         let mut local = Endpoint::Local(restored).connect().await?;
         // The backup can be from the time of another restore.
         local.batch(STAGE, &[target::prepare(local.version), back::drop_staging()]).await?;
-        let all = read::databases(&mut local, &Selection::default()).await?;
-        let only = |name: &str| Selection::without(all.iter().map(|it| &it.name).filter(|other| *other != name));
-        let collation = all.iter().find(|it| it.name == self.database).map(|it| it.collation.clone());
-        let tables = self.find(&mut local, &only(self.database)).await?;
-        let objects = read::objects(&mut local, &only(self.database)).await?;
-        let (objects, mut notes) = self.select_objects(&mut local, objects).await?;
-        let collation = collation.unwrap_or_default();
-        local.batch(STAGE, &[back::create_database(STAGING, &collation), back::rename(&tables, STAGING)]).await?;
-        notes.extend(drop_foreign_keys(&mut local).await?);
-        let tables = read::tables(&mut local, &only(STAGING)).await?;
+        let selection = only(&mut local, self.database).await?;
+        let names = self.find(&mut local, &selection).await?;
+        let collation = read::databases(&mut local, &selection).await?.pop().unwrap_or_default().collation;
+        let (keys, triggers) =
+            (read::foreign_keys(&mut local, &names).await?, read::triggers(&mut local, &names).await?);
+        let mut objects = if self.table.is_none() { read::objects(&mut local, &selection).await? } else { Vec::new() };
+        objects.retain(|object| object.kind != ObjectKind::Trigger);
+
+        // Triggers prevent the move. On the primary, a key to another table would constrain one that is in use.
+        let mut statements = Vec::from_iter(triggers.iter().map(|it| back::drop_trigger(&it.object.name)));
+        let outside = keys.iter().filter(|key| !names.contains(&key.parent));
+        statements.extend(outside.map(|key| back::drop_foreign_key(key, &[])));
+        let moves = Vec::from_iter(names.iter().map(|name| (name.clone(), within(STAGING, name))));
+        statements.extend([back::create_database(STAGING, &collation), back::rename(&moves)]);
+        local.batch(STAGE, &statements).await?;
+        let selection = only(&mut local, STAGING).await?;
+        let tables = read::tables(&mut local, &selection).await?;
         local.close().await;
-        Ok(Staged { catalog: Catalog { tables, objects, ..Catalog::default() }, collation, notes })
+        let (part, is_strict, lapsed) = (self, is_strict(servers).await, Vec::new());
+        Ok(Staged {
+            part,
+            tables,
+            keys,
+            triggers,
+            objects,
+            collation,
+            is_strict,
+            swap: None,
+            rows: 0,
+            refusal: None,
+            lapsed,
+        })
     }
 
     async fn find(self, local: &mut Connection, selection: &Selection) -> Result<Vec<TableName>> {
@@ -140,111 +245,26 @@ impl Part<'_> {
             None => Err(obstacle(format!("at that moment there was no database {} with tables", self.database))),
         }
     }
-
-    /// Returns the objects to create, and a note about the others. Their text can name the original database, so they
-    /// return only to that. Events never do, because they would run at once. Drops the triggers, which prevent the move.
-    async fn select_objects(self, local: &mut Connection, mut all: Vec<Object>) -> Result<(Vec<Object>, Vec<String>)> {
-        let triggers = local.rows(STAGE, &back::triggers(self.database, self.table)).await?;
-        let triggers = Vec::from_iter(triggers.iter().map(read::name));
-        local.batch(STAGE, &Vec::from_iter(triggers.iter().map(target::drop_trigger))).await?;
-        all.retain(|it| self.table.is_none() || it.kind == ObjectKind::Trigger && triggers.contains(&it.name));
-        let (kept, left): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|it| self.into == self.database && it.kind != ObjectKind::Event);
-        Ok((kept, Vec::from_iter((!left.is_empty()).then(|| format!("left out {}", list(&left))))))
-    }
 }
 
-/// Drops the foreign keys to tables that are not copied. On the primary, they would constrain the tables that are in use.
-async fn drop_foreign_keys(local: &mut Connection) -> Result<Option<String>> {
-    let keys = local.rows(STAGE, &back::outside_keys()).await?;
-    let statements = keys.iter().map(|key| back::drop_foreign_key(&key.text(0), &key.text(1)));
-    local.batch(STAGE, &Vec::from_iter(statements)).await?;
-    let names = list(keys.iter().map(|key| format!("{} of {} {}", key.text(1), key.text(0), key.text(2))));
-    Ok((!keys.is_empty()).then(|| format!("left out the foreign keys to other tables: {names}")))
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Staged {
-    /// Copies the tables into the database `into`. Returns a description, followed by notes for the user, and the errors of
-    /// the views and stored programs that could not be created. After an error, the
-    /// call can be repeated, and `clean_up` removes what it has written.
-    ///
-    /// # Errors
-    /// A statement fails, or the copy differs.
-    pub async fn copy(
-        &self,
-        restored: &Login,
-        (primary, into): (&Source, &str),
-        progress: impl Fn(Progress) + Send + Sync,
-    ) -> Result<(Vec<String>, Vec<Error>)> {
-        let (mut local, mut primary) = (Endpoint::Local(restored).connect().await?, Box::pin(connect(primary)).await?);
-        let (tables, reporter) = (&self.catalog.tables, Reporter::new(&progress));
-        primary.batch(STAGE, &[back::create_database(STAGING, &self.collation), target::use_database(STAGING)]).await?;
-        for table in tables {
-            primary.execute(Action::new(&format!("create table {}", table.name.name), SLOW), &table.definition).await?;
+    #[test]
+    fn filter_that_keeps_the_destination_must_keep_the_staging_database() {
+        let passes = |kind, rules: &str, into| {
+            let mut filters = Filters::default();
+            filters.add(kind, rules);
+            Part { database: "app", table: None, into, keep_replaced_in: None }.check_filters("db2", &filters).is_ok()
+        };
+        for (kind, rules) in
+            [(FilterKind::DoDb, "app"), (FilterKind::DoTable, "app.t"), (FilterKind::WildDoTable, "a_p.%")]
+        {
+            assert!(!passes(kind, rules, "app") && passes(kind, rules, "app_restored"), "{rules}");
         }
-        let retyped =
-            Box::pin(fill(&mut local, &mut primary, &Queue::new(tables, Vec::new(), &reporter), &reporter)).await?;
-        primary
-            .batch(
-                Action::new("compute the statistics", SCAN),
-                &Vec::from_iter(tables.iter().flat_map(target::analyze)),
-            )
-            .await?;
-        let names = Vec::from_iter(tables.iter().map(|table| table.name.clone()));
-        let publish = [back::create_database(into, &self.collation), back::rename(&names, into)];
-        primary.batch(Action::new(&format!("move the tables to {into}"), SLOW), &publish).await?;
-
-        let names = list(names.iter().map(|it| format!("{into}.{}", it.name)));
-        let mut notes = vec![format!("restored {names} with {} rows", reporter.update(|_| {}).rows)];
-        notes.extend(self.notes.iter().cloned());
-        notes.extend(
-            retyped.then(|| "warning: dates and other typed values inside JSON have become strings".to_owned()),
+        assert!(
+            passes(FilterKind::WildDoTable, r"app%.%,baton\_%.%", "app") && passes(FilterKind::IgnoreDb, "app", "app")
         );
-        notes.extend(primary.execute(STAGE, back::drop_staging()).await.err().map(|error| format!("warning: {error}")));
-        let errors = self.create_objects(&mut primary).await;
-        tokio::join!(local.close(), primary.close());
-        Ok((notes, errors))
     }
-
-    /// Creates the views and stored programs. A view can depend on another.
-    async fn create_objects(&self, primary: &mut Connection) -> Vec<Error> {
-        let mut pending = Vec::from_iter(&self.catalog.objects);
-        loop {
-            let (count, mut errors) = (pending.len(), Vec::new());
-            for object in std::mem::take(&mut pending) {
-                if let Err(error) = definitions::create_object(primary, &self.catalog, object).await {
-                    pending.push(object);
-                    errors.push(error);
-                }
-            }
-            if pending.len() == count {
-                return errors;
-            }
-        }
-    }
-}
-
-/// Copies and compares all rows. Returns whether a JSON value has lost a type.
-async fn fill(
-    local: &mut Connection,
-    primary: &mut Connection,
-    queue: &Queue<'_>,
-    reporter: &Reporter<'_>,
-) -> Result<bool> {
-    local.batch(Action::new("begin to read", QUICK), &back::BEGIN).await?;
-    let mut retyped = false;
-    while let Some(piece) = queue.next(local).await? {
-        let (batches, inbox) = mpsc::channel(1);
-        let ((), (count, _)) = tokio::try_join!(
-            rows::read(local, &piece, batches, Batch::of_tuples),
-            rows::write(primary, piece.table, inbox, reporter)
-        )?;
-        let outcome = compare_piece(local, primary, &piece, false).await?;
-        if !outcome.equal {
-            return Err(obstacle(format!("the primary has stored other values in {}", piece.table.name.name)));
-        }
-        retyped |= outcome.retyped;
-        queue.finish(local, &piece, count).await?;
-    }
-    Ok(retyped)
 }

@@ -1,18 +1,25 @@
 //! Encodes rows for `LOAD DATA`, or for `INSERT` if they need an expression.
 
+use std::collections::BTreeMap;
+
 use super::json;
 use crate::{
     catalog::Encoding,
     connection::Record,
-    sql::{hex_literal, rows::restore},
+    sql::{self, hex_literal, json::Scalar, rows::restore},
 };
 
 /// Size at which a batch is full, in bytes.
 const FULL: usize = 4 << 20;
 /// An `INSERT` needs many times its size in the server's memory, so its rows count this many times.
 const TUPLE_WEIGHT: usize = 8;
+/// Number of temporary tables at which an `INSERT` is full.
+const TABLES_MAX: usize = 64;
 /// Size above which a value is sent in pieces, in bytes. As one literal, it could exceed `max_allowed_packet`.
 const PIECE: usize = 1 << 20;
+
+/// The result of [`json::replacements`] for each column of a row that has any.
+type Replacements = BTreeMap<usize, Vec<(Vec<u8>, Scalar)>>;
 
 /// Rows that the target loads in one transaction.
 #[derive(Debug, Default)]
@@ -26,7 +33,11 @@ pub(super) struct Batch {
     pub(super) pieces: Vec<String>,
     /// Size of the values before they were encoded.
     pub(super) bytes: usize,
+    /// Whether a JSON value has a scalar that its text does not reproduce.
+    pub(super) has_typed_json: bool,
     tuple_bytes: usize,
+    /// Number of temporary tables that `tuples` open.
+    tables: usize,
     only_tuples: bool,
 }
 
@@ -36,23 +47,27 @@ impl Batch {
         Self { only_tuples: true, ..Self::default() }
     }
 
-    /// Adds a row, and returns whether there is room for another.
+    /// Adds a row of [`sql::rows::select`], and returns whether there is room for another.
     pub(super) fn push(&mut self, encodings: &[Encoding], record: &Record) -> bool {
-        self.bytes += record.0.iter().flatten().map(Vec::len).sum::<usize>();
-        let mut values = encodings.iter().zip(&record.0);
-        if self.only_tuples
-            || values
-                .any(|(encoding, value)| *encoding == Encoding::Json && value.as_deref().is_some_and(json::is_fragile))
-        {
-            self.push_tuple(encodings, record);
+        let values = record.0.get(..encodings.len()).unwrap_or_default();
+        self.bytes += values.iter().flatten().map(Vec::len).sum::<usize>();
+        let documents = (0..values.len()).filter(|index| encodings[*index] == Encoding::Json).zip(values.len()..);
+        let typed =
+            documents.map(|(index, types)| (index, json::replacements(record.bytes(index), record.bytes(types))));
+        let typed = Replacements::from_iter(typed.filter(|(_, scalars)| !scalars.is_empty()));
+        self.has_typed_json |= !typed.is_empty();
+        if self.only_tuples || !typed.is_empty() {
+            self.push_tuple(encodings, values, &typed);
+        } else if values.is_empty() {
+            self.push_line(&record.0);
         } else {
-            self.push_line(record);
+            self.push_line(values);
         }
-        self.lines.len() + self.tuple_bytes * TUPLE_WEIGHT < FULL
+        self.lines.len() + self.tuple_bytes * TUPLE_WEIGHT < FULL && self.tables < TABLES_MAX
     }
 
-    fn push_line(&mut self, record: &Record) {
-        for (index, value) in record.0.iter().enumerate() {
+    fn push_line(&mut self, values: &[Option<Vec<u8>>]) {
+        for (index, value) in values.iter().enumerate() {
             if index > 0 {
                 self.lines.push(b'\t');
             }
@@ -65,15 +80,17 @@ impl Batch {
         self.line_count += 1;
     }
 
-    fn push_tuple(&mut self, encodings: &[Encoding], record: &Record) {
-        let expression = |(index, (encoding, value)): (usize, (&Encoding, &Option<Vec<u8>>))| match value {
-            None => "NULL".to_owned(),
-            Some(text) if *encoding == Encoding::Json && json::is_fragile(text) => json::expression(text),
-            Some(value) if value.len() > PIECE => restore(*encoding, &self.push_pieces(index, value)),
-            Some(value) => restore(*encoding, &hex_literal("binary", value)),
+    fn push_tuple(&mut self, encodings: &[Encoding], values: &[Option<Vec<u8>>], typed: &Replacements) {
+        let expression = |(index, (encoding, value)): (usize, (&Encoding, &Option<Vec<u8>>))| {
+            let parsed = match value {
+                None => "NULL".to_owned(),
+                Some(value) if value.len() > PIECE => restore(*encoding, &self.push_pieces(index, value)),
+                Some(value) => restore(*encoding, &hex_literal("binary", value)),
+            };
+            typed.get(&index).map(|scalars| sql::json::replace(&parsed, scalars)).unwrap_or(parsed)
         };
-        let tuple =
-            format!("({})", Vec::from_iter(encodings.iter().zip(&record.0).enumerate().map(expression)).join(","));
+        let tuple = format!("({})", Vec::from_iter(encodings.iter().zip(values).enumerate().map(expression)).join(","));
+        self.tables += typed.values().flatten().filter(|(_, scalar)| scalar.has_table).count();
         self.tuple_bytes += tuple.len();
         self.tuples.push(tuple);
     }

@@ -196,7 +196,7 @@ pub(super) async fn create_object(local: &mut Connection, catalog: &Catalog, obj
 }
 
 /// Removes the SQL modes that the target lacks. UTC, the default of RDS, then needs no time zone tables.
-fn portable(context: &Context) -> Context {
+pub(super) fn portable(context: &Context) -> Context {
     let time_zone = if context.time_zone == "UTC" { "+00:00" } else { &context.time_zone };
     Context { sql_mode: portable_sql_mode(&context.sql_mode), time_zone: time_zone.to_owned(), ..context.clone() }
 }

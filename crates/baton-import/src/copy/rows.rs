@@ -11,6 +11,7 @@ use crate::{
     progress::Reporter,
     ranges::{Piece, Queue},
     sql,
+    text::list,
 };
 
 /// Copies pieces until none is left.
@@ -22,16 +23,20 @@ pub(super) async fn work(
 ) -> Result<()> {
     while let Some(piece) = queue.next(&mut reader).await? {
         let (batches, inbox) = mpsc::channel(1);
-        let ((), (rows, warning)) = tokio::try_join!(
+        let ((), Loaded { rows, warning, has_typed_json }) = tokio::try_join!(
             read(&mut reader, &piece, batches, Batch::default),
             write(&mut writer, piece.table, inbox, reporter)
         )?;
         // `LOAD DATA LOCAL` reports a changed value only as a warning. Some warnings are harmless, such as that for the
         // empty ENUM value.
-        if let Some(number) = warning
+        let has_guessed_json = reader.is_57() && piece.table.json_columns().next().is_some();
+        if (warning.is_some() || has_typed_json || has_guessed_json)
             && !compare_piece(&mut reader, &mut writer, &piece, false).await?.equal
         {
-            return Err(rejected(piece.table, &format!("changed values with MySQL warning {number}")));
+            return Err(match warning {
+                Some(number) => rejected(piece.table, &format!("changed values with MySQL warning {number}")),
+                None => retyped(piece.table),
+            });
         }
         queue.finish(&mut reader, &piece, rows).await?;
     }
@@ -46,7 +51,7 @@ pub(super) async fn read(
     empty: fn() -> Batch,
 ) -> Result<()> {
     let what = format!("read {}", piece.table.name);
-    let query = sql::locks::then_release(&sql::rows::select(piece.table, &piece.range));
+    let query = sql::locks::then_release(&sql::rows::select(piece.table, &piece.range, reader.is_57()));
     let encodings = Vec::from_iter(piece.table.written_columns().map(Column::encoding));
     let mut rows = reader.stream(Action::confidential(&what, SLOW), &query).await?;
     // The channel closes only if the writer has failed, and its error is returned.
@@ -61,35 +66,45 @@ pub(super) async fn read(
     Ok(())
 }
 
-/// Returns the number of rows, and the number of the first warning.
+/// The result of [`write()`].
+#[derive(Default)]
+pub(super) struct Loaded {
+    pub(super) rows: u64,
+    /// The number of the first warning.
+    warning: Option<u64>,
+    /// Whether a JSON value has a scalar that its text does not reproduce.
+    pub(super) has_typed_json: bool,
+}
+
 pub(super) async fn write(
     writer: &mut Connection,
     table: &Table,
     mut batches: mpsc::Receiver<Batch>,
     reporter: &Reporter<'_>,
-) -> Result<(u64, Option<u64>)> {
+) -> Result<Loaded> {
     let (what, load) = (format!("load {}", table.name), sql::rows::load(table));
-    let (action, mut total, mut warning) = (Action::confidential(&what, SLOW), 0, None);
-    while let Some(Batch { lines, line_count, tuples, pieces, bytes, .. }) = batches.recv().await {
+    let (action, mut loaded) = (Action::confidential(&what, SLOW), Loaded::default());
+    while let Some(Batch { lines, line_count, tuples, pieces, bytes, has_typed_json, .. }) = batches.recv().await {
         let tuple_count = tuples.len() as u64;
         if line_count > 0 {
             let written = writer.load(action, &load, lines).await?;
-            warning = warning.or(verify(writer, table, written, line_count).await?);
+            loaded.warning = loaded.warning.or(verify(writer, table, written, line_count).await?);
         }
         for piece in pieces {
             writer.execute(action, piece).await?;
         }
         if tuple_count > 0 {
             let written = writer.execute(action, sql::rows::insert(table, &tuples)).await?;
-            warning = warning.or(verify(writer, table, written, tuple_count).await?);
+            loaded.warning = loaded.warning.or(verify(writer, table, written, tuple_count).await?);
         }
-        total += line_count + tuple_count;
+        loaded.rows += line_count + tuple_count;
+        loaded.has_typed_json |= has_typed_json;
         reporter.update(|progress| {
             progress.rows += line_count + tuple_count;
             progress.bytes += bytes as u64;
         });
     }
-    Ok((total, warning))
+    Ok(loaded)
 }
 
 /// Fails if the last statement skipped rows. Returns the number of its first warning.
@@ -113,4 +128,14 @@ fn rejected(table: &Table, cause: &str) -> Error {
         table.name
     );
     Error::new(ErrorKind::Statement, message)
+}
+
+fn retyped(table: &Table) -> Error {
+    let columns = list(table.json_columns().map(|column| &column.name));
+    let message = format!(
+        "failed to copy {}: the JSON column {columns} has a date, a time or a binary string that SQL cannot build again; \
+         turn those into strings on the source with UPDATE ... SET column = CAST(column AS CHAR), or exclude the database",
+        table.name
+    );
+    Error::new(ErrorKind::Obstacle, message)
 }

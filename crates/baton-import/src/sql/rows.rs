@@ -2,7 +2,7 @@
 
 use baton_mysql::dialect::identifier;
 
-use super::{hex_literal, join, literal, qualified};
+use super::{hex_literal, join, json, literal, qualified};
 use crate::{
     catalog::{Column, Encoding, KeyType, Table},
     connection::Record,
@@ -65,8 +65,10 @@ fn exact(column: &Column) -> String {
     }
 }
 
-pub(crate) fn select(table: &Table, range: &Range) -> String {
-    let columns = join(table.written_columns().map(exact));
+/// Selects the written columns, and then the [`json::types`] of each JSON column among them.
+pub(crate) fn select(table: &Table, range: &Range, from_57: bool) -> String {
+    let types = table.json_columns().map(|column| json::types(&identifier(&column.name), from_57));
+    let columns = join(table.written_columns().map(exact).chain(types));
     format!("SELECT {} {}", if columns.is_empty() { "0" } else { &columns }, from(table, range))
 }
 
@@ -128,17 +130,13 @@ fn hashed(column: &Column, from_57: bool) -> String {
 
 /// Selects the number of rows, and the sum of 64 bits of each row's SHA-256. Unlike XOR, a sum does not cancel out
 /// equal rows. `from_57` must be the same on both servers.
-///
-/// The third column counts the JSON values that their text does not reproduce, such as those that contain a date.
 pub(crate) fn checksum(table: &Table, range: &Range, from_57: bool) -> String {
     let columns = table.columns.iter().filter(|column| column.is_stored()).map(|column| hashed(column, from_57));
-    let row = join(["','".to_owned(), "''".to_owned()].into_iter().chain(columns));
-    let documents = table.written_columns().filter(|column| matches!(column.encoding(), Encoding::Json));
-    let typed =
-        documents.map(|it| format!(" + IFNULL(SUM({0} <> CAST(CAST({0} AS CHAR) AS JSON)), 0)", identifier(&it.name)));
+    let types = table.json_columns().map(|column| json::types(&identifier(&column.name), from_57));
+    let types = types.map(|types| format!("IFNULL(CAST(SHA2({types}, 256) AS BINARY), 'N')"));
+    let row = join(["','".to_owned(), "''".to_owned()].into_iter().chain(columns).chain(types));
     format!(
-        "SELECT COUNT(*), SUM(CAST(CONV(LEFT(SHA2(CONCAT_WS({row}), 256), 16), 16, 10) AS UNSIGNED)), 0{} {}",
-        String::from_iter(typed),
+        "SELECT COUNT(*), SUM(CAST(CONV(LEFT(SHA2(CONCAT_WS({row}), 256), 16), 16, 10) AS UNSIGNED)) {}",
         from(table, range)
     )
 }
@@ -152,7 +150,7 @@ mod tests {
         let table = Table::example(&[("a", "int"), ("b", "varbinary"), ("c", "float")], &["a", "b"]);
         let key = |a: &str, b: &str| Some(Record(vec![Some(a.into()), Some(b.into())]));
         assert_eq!(
-            select(&table, &Range { after: key("-1", "'"), through: key("2", "") }),
+            select(&table, &Range { after: key("-1", "'"), through: key("2", "") }, false),
             "SELECT `a`, `b`, `c` * 1e0 FROM `d`.`t` FORCE INDEX (PRIMARY) WHERE (`a` > -1 OR `a` = -1 AND `b` > _binary X'27') \
              AND (`a` < 2 OR `a` = 2 AND `b` <= _binary X'')"
         );

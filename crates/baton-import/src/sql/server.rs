@@ -9,7 +9,7 @@ use baton_mysql::dialect::quote;
 /// the definitions are created.
 pub(crate) const PREPARE: &str = "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION', \
     character_set_results = binary, max_execution_time = 0, net_write_timeout = 300, net_read_timeout = 900, wait_timeout = 604800, \
-    sql_quote_show_create = 1, sql_auto_is_null = 0, lock_wait_timeout = 10 \
+    sql_quote_show_create = 1, sql_auto_is_null = 0, lock_wait_timeout = 10, group_concat_max_len = 4294967295 \
     /*!80003 , information_schema_stats_expiry = 0 */ /*!80017 , print_identified_with_as_hex = 1 */ \
     /*!80030 , show_gipk_in_create_table_and_information_schema = 1 */";
 

@@ -1,16 +1,16 @@
 //! Restores a backup on the Job's volume, and copies one table or database from there into the running cluster.
 
-use std::time::Duration;
+use std::{future::pending, time::Duration};
 
 use baton_backup::{
     Kind, Result, drops,
     format::Backup,
     locate,
     plan::{Plan, Target},
-    protocol::{Assignment, COPYING_BACK, PartialRestore},
+    protocol::{Assignment, PartialRestore},
 };
 use baton_core::instances::settings::RESTORE_STAGING;
-use baton_import::{ErrorKind, Part, Source, Staged};
+use baton_import::{Error, ErrorKind, Part, Report, Source, Staged};
 use baton_mysql::local::Login;
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
@@ -23,15 +23,16 @@ const ATTEMPTS: u32 = 4;
 const RETRY: Duration = Duration::from_secs(5);
 /// Time for dropping an unfinished copy. It is shorter than the pod's grace period.
 const CLEAN_UP: Duration = Duration::from_secs(25);
-/// The errors of a server that has become read-only, has gone offline, or has killed the statement.
-const REPLACED: [u16; 4] = [1290, 1836, 3032, 1317];
 
 /// Returns the backup that the restore starts from. A later failure goes only to `outcome`, so that Kubernetes does not
 /// repeat the download.
 pub(super) async fn run(job: &Job<'_>, wanted: &PartialRestore, outcome: &mut Outcome) -> Result<Backup> {
-    let part = Part { database: &wanted.database, table: wanted.table.as_deref(), into: &wanted.into };
+    let (table, keep_replaced_in) = (wanted.table.as_deref(), wanted.keep_replaced_in.as_deref());
+    let part = Part { database: &wanted.database, table, into: &wanted.into, keep_replaced_in };
     job.manager.progress.step("checking the primary");
     let checked = Box::pin(part.check(&writable_primary(job).await?)).await;
+    let filters = job.assignment().sources.filters;
+    let checked = checked.and(filters.iter().try_for_each(|(server, filters)| part.check_filters(server, filters)));
     checked.map_err(|error| Kind::InvalidSettings.error(error.message))?;
     job.manager.progress.step("reading the repository");
     let (plan, moment) = Box::pin(plan(job, wanted)).await?;
@@ -60,8 +61,10 @@ async fn restore(
     let (mut server, engines, _) = Box::pin(assembly.into_server()).await.map_err(|error| error.message)?;
     let copied = async {
         let converted = engines.finish(&mut server).await.map_err(|error| error.message)?;
-        let staged = Box::pin(part.stage(&server.login)).await.map_err(|error| error.message)?;
-        let notes = Box::pin(copy(job, &staged, &server.login, part)).await?;
+        let sources = job.assignment().sources;
+        let servers = Vec::from_iter(sources.primary.iter().chain(&sources.replicas).filter_map(|it| it.login().ok()));
+        let mut staged = Box::pin(part.stage(&server.login, &servers)).await.map_err(|error| error.message)?;
+        let notes = Box::pin(copy(job, &mut staged, &server.login)).await?;
         let own = converted.into_iter().filter(|note| note.contains(&format!("`{}`.", part.database)));
         Ok(notes.into_iter().chain(own).collect())
     };
@@ -96,51 +99,79 @@ async fn writable_primary(job: &Job<'_>) -> Result<Source> {
     primary(&job.assignment())
 }
 
-async fn copy(
-    job: &Job<'_>,
-    staged: &Staged,
-    login: &Login,
-    part: Part<'_>,
-) -> std::result::Result<Vec<String>, String> {
-    let (progress, mut attempts) = (&job.manager.progress, 1..ATTEMPTS);
-    let primary = async || writable_primary(job).await.map_err(|error| error.message);
+async fn copy(job: &Job<'_>, staged: &mut Staged<'_>, login: &Login) -> std::result::Result<Vec<String>, String> {
+    let mut attempts = 1..ATTEMPTS;
     loop {
-        progress.step(COPYING_BACK);
-        let report = |it: baton_import::Progress| progress.set(it.rows, it.estimated_rows.max(it.rows + 1));
-        let error = match Box::pin(staged.copy(login, (&primary().await?, part.into), report)).await {
-            Ok(_) if !Box::pin(has_arrived(job, part)).await? => "a failover has lost the tables".to_owned(),
-            Ok((notes, errors)) if errors.is_empty() => return Ok(notes),
-            Ok((notes, errors)) => {
-                let errors = Vec::from_iter(errors.into_iter().map(|error| error.message)).join("; ");
-                return Err(format!("the tables are in place, but {errors}; {}", notes.join("; ")));
-            }
-            Err(error) if is_transient(&error) => error.message,
-            Err(error) => return Err(error.message),
-        };
-        if attempts.next().is_none() {
-            return Err(error);
+        let primary = writable_primary(job).await.map_err(|error| error.message)?;
+        let copied = Box::pin(copy_once(job, staged, login, &primary)).await;
+        if let Some(Report { notes, failure }) = Box::pin(complete(job, staged)).await? {
+            return match failure {
+                None => Ok(notes),
+                Some(failure) => Err(format!("{failure}; {}", notes.join("; "))),
+            };
+        }
+        let is_transient = copied.as_ref().err().is_none_or(Error::is_transient);
+        let error = copied.map_or_else(|error| error.message, |()| "a failover has lost the tables".to_owned());
+        if !is_transient || attempts.next().is_none() {
+            return Err(staged
+                .lapse()
+                .map(|lapse| format!("{error}; the old tables are in place, but {lapse}"))
+                .unwrap_or(error));
         }
         tracing::warn!(error, "failed to copy the tables; starting again");
         sleep(RETRY).await;
     }
 }
 
-/// A fence confirms the waiting commits of Baton's own account, so this asks the primary that is writable now.
-async fn has_arrived(job: &Job<'_>, part: Part<'_>) -> std::result::Result<bool, String> {
-    let mut attempts = 1..ATTEMPTS;
+/// A full volume stops only the rows. Moving the tables to their place takes no room.
+async fn copy_once(
+    job: &Job<'_>,
+    staged: &mut Staged<'_>,
+    login: &Login,
+    primary: &Source,
+) -> baton_import::Result<()> {
+    let progress = &job.manager.progress;
+    progress.step("copying the tables to the primary");
+    let report = |it: baton_import::Progress| progress.set(it.rows, it.estimated_rows.max(it.rows + 1));
+    let filled = tokio::select! {
+        biased;
+        message = lack_of_room(job) => return Err(Error { kind: ErrorKind::Obstacle, code: None, message }),
+        filled = Box::pin(staged.fill(login, primary, report)) => filled?,
+    };
+    progress.step("moving the tables to their place");
+    Box::pin(staged.publish(filled)).await
+}
+
+/// Waits until a volume is almost full, and describes that.
+async fn lack_of_room(job: &Job<'_>) -> String {
+    let mut assignments = job.assignments.clone();
     loop {
-        let primary = writable_primary(job).await.map_err(|error| error.message)?;
-        match Box::pin(part.has_arrived(&primary)).await {
-            Ok(found) => return Ok(found),
-            Err(_) if attempts.next().is_some() => sleep(RETRY).await,
-            Err(error) => return Err(format!("the tables were copied, but Baton failed to confirm that: {error}")),
+        let lack = assignments.borrow_and_update().sources.lack_of_room();
+        match lack {
+            Some(lack) => return lack,
+            None if assignments.changed().await.is_err() => return pending().await,
+            None => {}
         }
     }
 }
 
-fn is_transient(error: &baton_import::Error) -> bool {
-    matches!(error.kind, ErrorKind::Connection | ErrorKind::Busy)
-        || error.code.is_some_and(|code| REPLACED.contains(&code))
+/// A fence confirms the waiting commits of Baton's own account, so only the primary that is writable now shows the outcome.
+async fn complete(job: &Job<'_>, staged: &mut Staged<'_>) -> std::result::Result<Option<Report>, String> {
+    let unknown = |error: String| {
+        format!(
+            "the tables may be in place, but Baton failed to confirm that: {error}; check their foreign keys and triggers"
+        )
+    };
+    let mut attempts = 1..ATTEMPTS;
+    while staged.is_published() {
+        let primary = writable_primary(job).await.map_err(|error| unknown(error.message))?;
+        match Box::pin(staged.complete(&primary)).await {
+            Ok(report) => return Ok(report),
+            Err(_) if attempts.next().is_some() => sleep(RETRY).await,
+            Err(error) => return Err(unknown(error.message)),
+        }
+    }
+    Ok(None)
 }
 
 /// Drops an unfinished copy from the primary, or else adds a warning to `error`.

@@ -47,10 +47,7 @@ pub(in super::super) async fn run(manager: &Manager) -> Infallible {
         manager
             .warn(TOPIC, result.as_ref().err().map(|why| format!("the comparison with the source is repeated: {why}")));
         match result {
-            Ok(found) => {
-                found.warning().into_iter().for_each(|warning| manager.notice("ImportWarning", warning));
-                report(manager, |it| it.compared = Some(describe(&found, import)));
-            }
+            Ok(found) => report(manager, |it| it.compared = Some(describe(&found, import))),
             Err(_) => {
                 drop(running);
                 sleep(RETRY).await;
@@ -61,11 +58,8 @@ pub(in super::super) async fn run(manager: &Manager) -> Infallible {
 
 fn describe(found: &Differences, import: &Import) -> Result<String, String> {
     let Differences { compared_tables, compared_rows, .. } = found;
-    let but = found.warning().map(|warning| format!(", but {warning}")).unwrap_or_default();
     match found.is_empty() {
-        true => {
-            Ok(format!("{compared_tables} tables with {compared_rows} rows were equal at {:.0}{but}", Timestamp::now()))
-        }
+        true => Ok(format!("{compared_tables} tables with {compared_rows} rows were equal at {:.0}", Timestamp::now())),
         false if !import.skip_gtids.is_empty() => Err(format!(
             "{found}; a transaction of spec.import.skipGtids can be the cause; start again with `kubectl baton recopy`"
         )),

@@ -138,9 +138,15 @@ pub(in crate::cli) struct RestoreTable {
     cluster: String,
     /// DATABASE.TABLE, or DATABASE for all its tables. Put the name of a database with a dot in backquotes.
     name: String,
-    /// Database that gets the tables. Default: DATABASE_restored.
+    /// Database that gets the tables. Default: DATABASE_restored, or DATABASE with --replace.
     #[arg(long, value_name = "DATABASE")]
     into: Option<String>,
+    /// Put the tables in the place of those that are in use, with their foreign keys and triggers.
+    #[arg(long)]
+    replace: bool,
+    /// Database that keeps the replaced tables until you drop them. Default: DATABASE_replaced.
+    #[arg(long, value_name = "DATABASE", requires = "replace")]
+    keep_replaced_in: Option<String>,
     #[command(flatten)]
     moment: Moment,
     #[command(flatten)]
@@ -155,7 +161,10 @@ impl From<RestoreTable> for BackupArgs {
         let restore_only = Some(RestoreOnly {
             database: database.to_owned(),
             table: table.map(str::to_owned),
-            into: args.into.unwrap_or_else(|| format!("{database}_restored")),
+            into: args
+                .into
+                .unwrap_or_else(|| if args.replace { database.to_owned() } else { format!("{database}_restored") }),
+            keep_replaced_in: args.keep_replaced_in.or_else(|| args.replace.then(|| format!("{database}_replaced"))),
             to: Some(args.moment.into()).filter(|to| *to != TestTarget::default()),
         });
         let (wait, output) = (args.follow.wait(), args.print.output());
@@ -218,6 +227,21 @@ impl Repository {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn replace_restores_under_the_own_name_and_keeps_the_replaced_tables() {
+        let databases = |flags: &[&str]| {
+            let words = ["restore-table", "shop", "app.orders"].iter().chain(flags);
+            let matches =
+                RestoreTable::augment_args(clap::Command::new("restore-table")).try_get_matches_from(words).ok()?;
+            let args: RestoreTable = clap::FromArgMatches::from_arg_matches(&matches).unwrap();
+            BackupArgs::from(args).restore_only.map(|it| format!("{} {:?}", it.into, it.keep_replaced_in))
+        };
+        assert_eq!(databases(&[]).unwrap(), "app_restored None");
+        assert_eq!(databases(&["--replace"]).unwrap(), r#"app Some("app_replaced")"#);
+        assert_eq!(databases(&["--replace", "--keep-replaced-in=old"]).unwrap(), r#"app Some("old")"#);
+        assert_eq!(databases(&["--keep-replaced-in=old"]), None);
+    }
 
     #[test]
     fn backquotes_keep_a_dot_in_the_name_of_a_database() {
