@@ -4,9 +4,11 @@
 //! a second, and gets their report in return. A running Job keeps its old binary when the operator is upgraded, so
 //! fields may only be added, and each needs a default.
 
+use std::collections::BTreeMap;
+
 use baton_core::{
     instances::protocol::{Accounts, CloneRequest, Script},
-    model::{gtid::GtidSet, id::ServerAddr},
+    model::{gtid::GtidSet, id::ServerAddr, observation::Filters},
 };
 use baton_mysql::{
     binlog::follow::{Position, Source},
@@ -26,9 +28,6 @@ pub const ASSIGN: &str = "/assign";
 /// `POST` with [`Settings`] to an instance manager: replaces the credentials of its running restore.
 #[doc(hidden)]
 pub const RENEW: &str = "/renew";
-/// The step in which the Job of a `PartialRestore` writes to the cluster.
-#[doc(hidden)]
-pub const COPYING_BACK: &str = "copying the tables to the primary";
 
 /// The repository and the servers of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +61,12 @@ pub struct Sources {
     pub incomplete: bool,
     /// Whether a new instance waits for a donor. It goes before a backup, because a donor serves one clone at a time.
     pub cloning: bool,
+    /// An instance whose volume has no room for restored tables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full_volume: Option<String>,
+    /// The replication and binary log filters of the servers that have any, by address.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub filters: BTreeMap<String, Filters>,
 }
 
 /// A server, and how to log in to it.
@@ -117,6 +122,13 @@ impl Server {
 }
 
 impl Sources {
+    /// Returns the reason why no table may be restored now. A full volume would stop the cluster's writes.
+    #[must_use]
+    pub fn lack_of_room(&self) -> Option<String> {
+        let name = self.full_volume.as_ref()?;
+        Some(format!("the volume of {name} is almost full; increase spec.instances.storage.size, and restore again"))
+    }
+
     /// Returns the primary.
     ///
     /// # Errors
@@ -223,6 +235,9 @@ pub struct PartialRestore {
     pub table: Option<String>,
     /// The database that gets the tables.
     pub into: String,
+    /// The database that gets the tables that they replace, or `None` to replace none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_replaced_in: Option<String>,
     /// The moment to restore, or `None` for just before the last drop.
     pub target: Option<Target>,
 }

@@ -1,6 +1,6 @@
 //! Describes a cluster and its servers for the archiver and the backup Jobs. Performs no IO.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::ResourceExt;
 
@@ -57,8 +57,10 @@ pub(super) fn build(
 pub(super) fn sources(cluster: &MysqlCluster, known: Option<(&EngineView, &Connect)>) -> Sources {
     let status = cluster.status.as_ref();
     let epoch = status.and_then(|status| status.epoch?.try_into().ok()).unwrap_or_default();
+    let full_volume = full_volume(cluster).map(str::to_owned);
     let Some((view, connect)) = known else {
-        return Sources { epoch, primary: None, replicas: Vec::new(), incomplete: true, cloning: false };
+        let (replicas, filters) = (Vec::new(), BTreeMap::new());
+        return Sources { epoch, primary: None, replicas, incomplete: true, cloning: false, full_volume, filters };
     };
     // The donor of a rebuild stays in the list, because the archiver can read its binary logs.
     let engine = view.engine(&BTreeSet::new(), &[]);
@@ -75,12 +77,17 @@ pub(super) fn sources(cluster: &MysqlCluster, known: Option<(&EngineView, &Conne
     // The head of a standby takes the place of the primary.
     let is_standby = view.state.policy.forbids_writes();
     let writable = view.primary().filter(|(_, seen)| (seen.settings.writable() || is_standby) && !view.is_recovering());
+    let filters = view.state.snapshot.servers.iter().filter_map(|(address, state)| {
+        Some((address.to_string(), state.answering()?.filters())).filter(|(_, filters)| !filters.is_empty())
+    });
     Sources {
         epoch,
         primary: writable.map(|(address, _)| Server(connect.login(address))),
         incomplete: replicas.len() + 1 < servers.max(instances.len()),
         replicas,
         cloning: instances.iter().any(awaits_donor),
+        full_volume,
+        filters: filters.collect(),
     }
 }
 
@@ -99,7 +106,7 @@ pub(super) fn running_clone(cluster: &MysqlCluster) -> Option<String> {
 }
 
 /// Returns an instance whose volume has no room for restored tables. A full volume would stop the cluster's writes.
-pub(super) fn full_volume(cluster: &MysqlCluster) -> Option<&str> {
+fn full_volume(cluster: &MysqlCluster) -> Option<&str> {
     let instances = &cluster.status.as_ref()?.instances;
     instances.iter().find(|it| it.volume_used_percent >= Some(FULL_PERCENT)).map(|it| it.name.as_str())
 }
@@ -126,6 +133,17 @@ mod tests {
     fn recreated_cluster_writes_to_another_directory() {
         assert_eq!(history("0a1b2c3d-0000", &Value::Null).id, "shop-0a1b2c3d");
         assert_eq!(history("9f8e7d6c-0000", &Value::Null).id, "shop-9f8e7d6c");
+    }
+
+    #[test]
+    fn job_learns_of_a_volume_from_95_percent() {
+        let full_at = |percent: u8| {
+            let instance =
+                json!({ "name": "shop-2", "membership": "Member", "state": "Running", "volumeUsedPercent": percent });
+            let cluster = json!({ "metadata": {}, "spec": {}, "status": { "instances": [instance] } });
+            sources(&serde_json::from_value(cluster).unwrap(), None).full_volume
+        };
+        assert_eq!([full_at(94), full_at(95)], [None, Some("shop-2".to_owned())]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::{
     timeout,
 };
 use crate::{
-    backup::protocol::{ASSIGN, Assignment, BackupResult, COPYING_BACK},
+    backup::protocol::{ASSIGN, Assignment, BackupResult},
     controllers::{
         control::Managers,
         instances::{architecture, observe::pod_problem},
@@ -170,21 +170,12 @@ pub(super) async fn advance(
     Ok(Some(status))
 }
 
-/// Names the clone that a backup waits for, and fails the restore of a table that would fill a volume.
+/// Names the clone that a backup waits for.
 fn apply_cluster_state(cluster: &MysqlCluster, status: &mut MysqlBackupStatus) {
     let is_waiting = status.message.starts_with("waiting") && !status.test_only;
     if let Some(clone) = assignment::running_clone(cluster).filter(|_| is_waiting) {
         status.message = format!("{clone}; {}", status.message);
     }
-    let is_writing = status.phase == BackupPhase::Running && status.message.contains(COPYING_BACK);
-    if let Some(why) = lack_of_room(cluster).filter(|_| is_writing) {
-        (status.phase, status.message) = (BackupPhase::Failed, why);
-    }
-}
-
-fn lack_of_room(cluster: &MysqlCluster) -> Option<String> {
-    let name = assignment::full_volume(cluster)?;
-    Some(format!("the volume of {name} is almost full; increase spec.instances.storage.size, and restore again"))
 }
 
 /// Deletes the Job of a failed or stuck backup, to free its volume, which is sized for a full copy of the data.
@@ -210,9 +201,9 @@ async fn start(
     task: &Task,
     context: Result<&Context<'_>, &Problem>,
 ) -> Result<(BackupPhase, String), CallError> {
-    // The copy could use up the remaining space before the next pass stops it.
+    // The Job would notice that only after it has restored the whole backup.
     if let (Task::Restore(_), Ok(context)) = (task, context)
-        && let Some(why) = lack_of_room(context.builder.cluster)
+        && let Some(why) = context.assignment.sources.lack_of_room()
     {
         return Ok((BackupPhase::Failed, why));
     }
@@ -344,21 +335,6 @@ mod tests {
         {
             assert_eq!(conclude(job, ended), (Some(BackupPhase::Failed), None));
         }
-    }
-
-    #[test]
-    fn volume_that_fills_up_stops_only_the_copy_to_the_primary() {
-        let phase_at = |percent: u8, message: &str| {
-            let instance = serde_json::json!({ "name": "shop-2", "membership": "Member", "state": "Running", "volumeUsedPercent": percent });
-            let cluster = serde_json::json!({ "metadata": {}, "spec": {}, "status": { "instances": [instance] } });
-            let mut status =
-                MysqlBackupStatus { phase: BackupPhase::Running, message: message.to_owned(), ..Default::default() };
-            apply_cluster_state(&serde_json::from_value(cluster).unwrap(), &mut status);
-            status.phase
-        };
-        assert_eq!(phase_at(95, COPYING_BACK), BackupPhase::Failed);
-        assert_eq!(phase_at(94, COPYING_BACK), BackupPhase::Running);
-        assert_eq!(phase_at(95, "opening the repository"), BackupPhase::Running);
     }
 
     #[test]

@@ -28,6 +28,7 @@ impl Task {
                 database: part.database,
                 table: part.table,
                 into: part.into,
+                keep_replaced_in: part.keep_replaced_in,
             }),
             (None, Some(to)) => Self::Test(target(to, "testOnly")?),
             (None, None) => Self::Backup,
