@@ -118,6 +118,20 @@ fn certificates_are_verified_as_orchestrator_verified_them() {
 }
 
 #[test]
+fn paths_in_printed_commands_are_quoted() {
+    let clusters = Clusters { named: vec!["shop=db-1".parse().unwrap()], fleet: None };
+    let options = Options { namespace: Some("a b".to_owned()), ..Options::default() };
+    for (ca, argument) in [("/my certs/$(id)", "'/my certs/$(id)'"), ("/ca,more=/key", "/dev/stdin < '/ca,more=/key'")]
+    {
+        let file = json!({ "MySQLTopologyUseMutualTLS": true, "MySQLTopologySSLCAFile": ca,
+            "MySQLTopologySSLCertFile": "/a;b", "MySQLTopologySSLPrivateKeyFile": "/ann's" });
+        let output = rendered(&orchestrator::import(&file.to_string(), &clusters, &options).unwrap());
+        assert!(output.contains(&format!("-n 'a b' --from-file=ca.crt={argument}\n")), "{output}");
+        assert!(output.contains(r"--cert='/a;b' --key='/ann'\''s'"), "{output}");
+    }
+}
+
+#[test]
 fn fleet_requires_clusters_with_identical_settings() {
     let options = Options { secret: Some("there".to_owned()), ..with_hooks(true) };
     let import = |text: &str, named: &[&str]| {

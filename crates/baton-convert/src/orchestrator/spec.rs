@@ -11,7 +11,7 @@ use baton_api::v1alpha1::{
 use baton_core::model::policy::patterns::Compiler;
 
 use super::{file::File, hooks::hooks};
-use crate::{Options, clusters::detect_only_spec, report::ReportBuilder, shortened};
+use crate::{Options, clusters::detect_only_spec, report::ReportBuilder, shell::words::quote, shortened};
 
 /// Limits from the `MysqlCluster` schema: query length, pattern length, and the number of patterns or rules.
 const QUERY_LEN_MAX: usize = 4096;
@@ -166,17 +166,17 @@ fn tls(file: &File, options: &Options, report: &mut ReportBuilder) -> Tls {
              remove spec.tls if some server has no certificate",
         );
     }
-    let namespace = options.namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
+    let namespace = options.namespace.as_ref().map(|name| format!(" -n {}", quote(name))).unwrap_or_default();
     let mut create_secret = |kind: &str, name: &str, files: String| {
         report.next.push(format!("kubectl create secret {kind} {name}{namespace} {files}"));
         name.to_owned()
     };
     let verified = verifies.then(|| ca.map_or_else(|| SYSTEM_CAS.to_owned(), |ca| ca.to_string()));
-    let ca_secret_name =
-        verified.map(|ca| create_secret("generic", "baton-mysql-ca", format!("--from-file=ca.crt={ca}")));
+    let ca_secret_name = verified.map(|ca| create_secret("generic", "baton-mysql-ca", ca_file(&ca)));
     let client = file.text("MySQLTopologySSLCertFile").zip(file.text("MySQLTopologySSLPrivateKeyFile"));
-    let client_secret_name =
-        client.map(|(cert, key)| create_secret("tls", "baton-mysql-client", format!("--cert={cert} --key={key}")));
+    let client_secret_name = client.map(|(cert, key)| {
+        create_secret("tls", "baton-mysql-client", format!("--cert={} --key={}", quote(cert), quote(key)))
+    });
     let mode = if ca_secret_name.is_some() { TlsMode::VerifyIdentity } else { TlsMode::Required };
     if ca.is_none() && verifies {
         report.note(
@@ -186,6 +186,12 @@ fn tls(file: &File, options: &Options, report: &mut ReportBuilder) -> Tls {
         );
     }
     Tls { mode, ca_secret_name, client_secret_name }
+}
+
+/// Returns the argument that reads the key `ca.crt` from `path`. kubectl reads some characters in `--from-file` as syntax.
+fn ca_file(path: &str) -> String {
+    let input = if path.contains([',', '=', '"']) { "/dev/stdin < " } else { "" };
+    format!("--from-file=ca.crt={input}{}", quote(path))
 }
 
 fn promotion(file: &File, report: &mut ReportBuilder) -> Promotion {
