@@ -288,7 +288,7 @@ pub fn verifies_certificates(options: &Options) -> bool {
 /// Quotes `user@host` for use in a `GRANT` statement.
 fn account(current: &str) -> String {
     let (user, host) = current.rsplit_once('@').unwrap_or((current, "%"));
-    format!("{}@{}", dialect::quote(user), dialect::quote(host))
+    dialect::account_name(user, host)
 }
 
 /// Returns the message for a failed probe.
@@ -308,6 +308,7 @@ mod tests {
     #[test]
     fn an_account_is_quoted() {
         assert_eq!(account("o'ne@10.%"), "'o''ne'@'10.%'");
+        assert_eq!(account(r"a\'`@%"), r"`a\'```@'%'", "a user's client reads a backslash in a string as an escape");
     }
 
     #[test]

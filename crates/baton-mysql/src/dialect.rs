@@ -93,11 +93,11 @@ pub fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('\0', "").replace('`', "``"))
 }
 
-/// Quotes a user and a host as an SQL account name.
+/// Quotes a user and a host as an SQL account name. It means the same in every `sql_mode`, so a message can print it.
 #[doc(hidden)]
 #[must_use]
 pub fn account_name(user: &str, host: &str) -> String {
-    format!("{}@{}", quote(user), quote(host))
+    [user, host].map(|part| if part.contains('\\') { identifier(part) } else { quote(part) }).join("@")
 }
 
 /// Returns the query for the admin address and port, which accept administrators when `max_connections` is reached.

@@ -3,10 +3,13 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use baton_core::model::version::{Flavor, Version};
+use baton_core::{
+    model::version::{Flavor, Version},
+    report::printable,
+};
 use mysql_async::{Row, Value};
 
-use crate::{error::SessionError, session::Session};
+use crate::{dialect::account_name, error::SessionError, session::Session};
 
 /// Lists the privileges of the account, including those of its roles.
 const GRANTS: &str = "SHOW GRANTS";
@@ -70,11 +73,15 @@ impl Grants {
         has_roles && !has_role && !(holds(&held, "SELECT") && holds(&held, "SUPER"))
     }
 
-    /// Returns the account as a `GRANT` statement must name it.
+    /// Returns the account for a `GRANT` statement that a message prints. It is quoted again, because MySQL 5.x does not escape
+    /// it. There is none if a terminal, or a tool that splits statements at semicolons, would change the name.
     pub(crate) fn account(&self) -> Option<String> {
         let mut grantees = self.0.iter().filter_map(|line| line.split_once(" ON *.* TO ")).map(|(_, rest)| rest);
         let account = grantees.find(|rest| rest.contains('@'))?;
-        Some(account.split(" WITH ").next()?.split(" REQUIRE ").next()?.to_owned())
+        let (user, rest) = account.rsplit_once('@')?;
+        let host = rest.split(" WITH ").next()?.split(" REQUIRE ").next()?;
+        let account = account_name(&unquoted(user), &unquoted(host));
+        (!account.contains(|c| c == ';' || printable::is_special(c))).then_some(account)
     }
 
     /// Checks whether the account has `privilege` globally, in `schema`, or in schemas that a pattern names.
@@ -126,6 +133,12 @@ pub(crate) fn holds(held: &BTreeSet<String>, privilege: &str) -> bool {
     held.contains(privilege) || held.contains(ALL)
 }
 
+/// Removes the quotes from a user or host in `SHOW GRANTS`.
+fn unquoted(name: &str) -> String {
+    let inside = |quote| name.strip_prefix(quote)?.strip_suffix(quote);
+    inside('`').map_or_else(|| inside('\'').unwrap_or(name).to_owned(), |name| name.replace("``", "`"))
+}
+
 fn text(row: &Row) -> Option<String> {
     row.as_ref(0).and_then(|value| match value {
         Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
@@ -167,5 +180,22 @@ mod tests {
         assert_eq!(missing(version("5.6.24"), &held("ALL PRIVILEGES")).len(), 0);
         assert_eq!(missing(version("10.11.6-MariaDB"), &held("ALL PRIVILEGES")).len(), 0);
         assert!(missing(version("10.11.6-MariaDB"), &held("SUPER")).contains(&"READ_ONLY ADMIN"));
+    }
+
+    #[test]
+    fn account_for_a_printed_grant_is_one_name_whatever_the_server_returns() {
+        for (grantee, expected) in [
+            ("`baton`@`10.%` WITH GRANT OPTION", Some("'baton'@'10.%'")),
+            ("'baton'@'%' REQUIRE SSL", Some("'baton'@'%'")),
+            ("'o'ne'@'%'", Some("'o''ne'@'%'")),
+            ("`a``b@c WITH d`@`%`", Some("'a`b@c WITH d'@'%'")),
+            (r"'corp\ann\'@'%'", Some(r"`corp\ann\`@'%'")),
+            ("'a'@'%', 'other'@'%'", Some("'a''@''%'', ''other'@'%'")),
+            ("`a`@`%`; DROP DATABASE shop; -- `", None),
+            ("`a\nb`@`%`", None),
+        ] {
+            let grants = Grants([format!("GRANT USAGE ON *.* TO {grantee}")].into());
+            assert_eq!(grants.account().as_deref(), expected, "{grantee}");
+        }
     }
 }
