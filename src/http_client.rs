@@ -124,13 +124,12 @@ pub(crate) fn build(
     let value = |name: &str| variables.get(name).or(secrets.get(name)).cloned();
     let headers = headers(request, value)?;
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default().to_lowercase();
-    let inside = match () {
-        () if kind.contains("json") => Escaping::Json,
-        () if kind.contains("urlencoded") => Escaping::Url,
-        () => Escaping::Text,
-    };
+    let reduced = |name: &str| variables.get(name).map(|text| hook::text::plain(text, true)).or_else(|| value(name));
     let body = match &request.body {
-        Some(body) => fill(body, inside, value)?,
+        Some(body) => match escaping(&kind, body) {
+            Some(inside) => fill(body, inside, value)?,
+            None => fill(body, Escaping::Text, reduced)?,
+        },
         // Some gateways reject `GET` and `HEAD` requests that have a body.
         None if ["GET", "HEAD"].contains(&request.method.as_str()) => String::new(),
         None => serde_json::json!(variables).to_string(),
@@ -157,6 +156,20 @@ pub(crate) fn build(
     }
     let client = client.build().map_err(|error| error_message(&error))?;
     Ok(client.request(method, url).headers(headers).body(body))
+}
+
+/// Returns the escaping for a body of the media type `kind`, or `None` if Baton does not know its syntax.
+fn escaping(kind: &str, body: &str) -> Option<Escaping> {
+    let kind = kind.split(';').next().unwrap_or_default().trim();
+    Some(match () {
+        () if kind.ends_with("xml") || kind.ends_with("html") => Escaping::Xml,
+        // JSON is the default type, which a hook with XML may have left unchanged.
+        () if kind.contains("json") && body.trim_start().starts_with('<') => Escaping::Xml,
+        () if kind.contains("json") => Escaping::Json,
+        () if kind.contains("urlencoded") => Escaping::Url,
+        () if kind == "text/plain" => Escaping::Text,
+        () => return None,
+    })
 }
 
 fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> Result<HeaderMap, String> {
@@ -272,5 +285,32 @@ mod tests {
         assert_eq!(sent("POST", None).await, r#"{"BATON_EPOCH":"7"}"#);
         assert_eq!(sent("GET", None).await, "");
         assert_eq!(sent("GET", Some("$(BATON_EPOCH)")).await, "7", "a configured body is sent even with GET");
+    }
+
+    #[test]
+    fn variable_stays_text_in_a_body_of_any_type() {
+        let sent = |kind: &str, body: &str| {
+            let request = Request {
+                url: "http://hook.invalid".to_owned(),
+                method: "POST".to_owned(),
+                headers: [("content-type".to_owned(), kind.to_owned())].into(),
+                secret_headers: BTreeMap::new(),
+                body: Some(body.to_owned()),
+                ca: None,
+                timeout: Duration::ZERO,
+            };
+            let [variables, secrets] = [("R", "]]></a>&\"'\n\x1b"), ("secret.key", "k=#")]
+                .map(|(name, value)| BTreeMap::from([(name.to_owned(), value.to_owned())]));
+            let request = build(&request, &variables, &secrets).unwrap().build().unwrap();
+            String::from_utf8_lossy(request.body().unwrap().as_bytes().unwrap()).into_owned()
+        };
+        for kind in ["text/XML; charset=utf-8", "application/soap+xml; action=json", "text/html", "application/json"] {
+            assert_eq!(sent(kind, "<a>$(R)</a>"), "<a>]]&gt;&lt;/a&gt;&amp;&quot;&#39;\n\u{fffd}</a>", "{kind}");
+        }
+        let section = "<![CDATA[]]]]><![CDATA[></a]]><![CDATA[>&\"'\n\u{fffd}]]>";
+        assert_eq!(sent("text/xml", "<![CDATA[$(R)]]>"), section);
+        assert!(sent("text/xml", "<![CDATA[a]]>$(R)").ends_with("&quot;&#39;\n\u{fffd}"));
+        assert_eq!(sent("text/plain", "<$(R)"), "<]]></a>&\"'\n\x1b");
+        assert_eq!(sent("application/yaml", "a: '$(R)' $(secret.key)"), "a: ']]  /a      ' k=#");
     }
 }

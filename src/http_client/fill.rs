@@ -9,6 +9,8 @@ pub enum Escaping {
     Json,
     /// A URL component. The value is percent-encoded.
     Url,
+    /// Text, an attribute or a CDATA section in XML or HTML.
+    Xml,
 }
 
 /// Replaces each `$(NAME)` in `text` with the escaped result of `value`.
@@ -25,14 +27,15 @@ pub fn fill(text: &str, inside: Escaping, value: impl Fn(&str) -> Option<String>
             break;
         };
         let value = value(name).ok_or_else(|| format!("unknown hook variable {name}; see docs/hook-variables.md"))?;
-        filled.push_str(&escape(&value, inside));
+        filled.push_str(&escape(&value, inside, &filled));
         rest = next;
     }
     filled.push_str(rest);
     Ok(filled)
 }
 
-fn escape(value: &str, inside: Escaping) -> String {
+/// Escapes `value` for its place after the text `before`.
+fn escape(value: &str, inside: Escaping, before: &str) -> String {
     match inside {
         Escaping::Text => value.to_owned(),
         Escaping::Json => {
@@ -40,7 +43,25 @@ fn escape(value: &str, inside: Escaping) -> String {
             quoted.trim_start_matches('"').get(..quoted.len().saturating_sub(2)).unwrap_or_default().to_owned()
         }
         Escaping::Url => value.bytes().map(percent_encode).collect(),
+        Escaping::Xml => xml(value, before.rfind("<![CDATA[") > before.rfind("]]>")),
     }
+}
+
+fn xml(value: &str, in_cdata: bool) -> String {
+    let escape = |c: char| match c {
+        // XML has no way to write these characters.
+        '\0'..='\x08' | '\x0b' | '\x0c' | '\x0e'..='\x1f' | '\u{fffe}' | '\u{ffff}' => '\u{fffd}'.to_string(),
+        // A new section starts, so that no `]]` can precede it.
+        '>' if in_cdata => "]]><![CDATA[>".to_owned(),
+        _ if in_cdata => c.to_string(),
+        '<' => "&lt;".to_owned(),
+        '>' => "&gt;".to_owned(),
+        '&' => "&amp;".to_owned(),
+        '"' => "&quot;".to_owned(),
+        '\'' => "&#39;".to_owned(),
+        _ => c.to_string(),
+    };
+    value.chars().map(escape).collect()
 }
 
 fn percent_encode(byte: u8) -> String {

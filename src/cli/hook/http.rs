@@ -92,7 +92,8 @@ pub(super) async fn run(args: Http) -> Result<String, String> {
 
 /// Returns the forms in which a request, or an error page that quotes it, can show a secret.
 fn spellings(secret: &str) -> Vec<String> {
-    let escaped = [Escaping::Json, Escaping::Url].map(|inside| fill("$()", inside, |_| Some(secret.to_owned())));
+    let escaped =
+        [Escaping::Json, Escaping::Url, Escaping::Xml].map(|inside| fill("$()", inside, |_| Some(secret.to_owned())));
     let url = Url::parse(secret).map(String::from).unwrap_or_default();
     let tokens = url.split(['/', '?', '&', '=']).skip(3).filter(|part| part.len() >= TOKEN_LEN_MIN);
     header_secrets(secret)
