@@ -1,5 +1,5 @@
 //! Fills in a fleet's template for one cluster. A value from the inventory only ever becomes one string, number or
-//! boolean, and never a part of the structure.
+//! boolean, and never a part of the structure, or of the syntax of a query or a pattern.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,24 +102,60 @@ fn fill(path: &str, value: &mut Value, values: &BTreeMap<String, &str>) -> Resul
         Value::Object(fields) => fields.iter_mut().try_for_each(|(key, it)| fill(&format!("{path}.{key}"), it, values)),
         Value::Array(items) => items.iter_mut().try_for_each(|item| fill(path, item, values)),
         Value::String(text) if text.contains("$(BATON_") => {
-            let filled = expand(text, values)
-                .map_err(|name| format!("template.{path} uses {name}, but no column supplies it"))?;
-            *value = typed(path, &filled);
+            *value = typed(path, &expand(path, text, values)?);
             Ok(())
         }
         _ => Ok(()),
     }
 }
 
-/// Replaces each `$(BATON_...)`. The error is the name of an unknown variable.
-fn expand(text: &str, values: &BTreeMap<String, &str>) -> Result<String, String> {
+/// Replaces each `$(BATON_...)` in the text of the field `path`.
+fn expand(path: &str, text: &str, values: &BTreeMap<String, &str>) -> Result<String, String> {
     let mut parts = text.split("$(BATON_");
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for (name, rest) in parts.map(|part| part.split_once(')').unwrap_or((part, ""))) {
         let name = format!("BATON_{name}");
-        filled.extend([values.get(&name).ok_or(name)?, rest]);
+        let value = values.get(&name).ok_or("no column supplies it").and_then(|value| escape(path, &filled, value));
+        filled.extend([&value.map_err(|why| format!("template.{path} uses {name}, but {why}"))?, rest]);
     }
     Ok(filled)
+}
+
+/// Escapes `value` for its place in the field `path`, after the text `before`.
+fn escape(path: &str, before: &str, value: &str) -> Result<String, &'static str> {
+    match path {
+        // If the value was meant as a pattern, escaping it would silently let a rule such as MustNot match no server.
+        "discovery.ignore" | "promotion.rules.match.hostPattern" | "promotion.rules.match.host"
+            if value.contains(|c| r"\^$*+?|()[]{}".contains(c)) =>
+        {
+            Err("its value has pattern syntax; write the pattern in the template, and only a name in the inventory")
+        }
+        "discovery.ignore" | "promotion.rules.match.hostPattern" => Ok(regex::escape(value)),
+        _ if path.starts_with("queries.") || path == "promotion.lagQuery" => escape_sql(before, value),
+        _ => Ok(value.to_owned()),
+    }
+}
+
+/// Escapes `value` for a session with `NO_BACKSLASH_ESCAPES`, which all of Baton's sessions have.
+fn escape_sql(before: &str, value: &str) -> Result<String, &'static str> {
+    let is_word = value.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let is_number = value.chars().all(|c| c.is_ascii_digit() || c == '.');
+    match unclosed(before) {
+        Some(quote @ ("'" | "\"" | "`")) => Ok(value.replace(quote, &quote.repeat(2))),
+        _ if is_word || is_number => Ok(value.to_owned()),
+        _ => Err("its value is not one word or number; put the variable in quotes"),
+    }
+}
+
+/// Returns the opening mark of the string, identifier or comment in which `sql` ends.
+fn unclosed(mut sql: &str) -> Option<&'static str> {
+    const MARKS: [(&str, &str); 6] = [("'", "'"), ("\"", "\""), ("`", "`"), ("/*", "*/"), ("--", "\n"), ("#", "\n")];
+    loop {
+        let (_, open, close) =
+            MARKS.into_iter().filter_map(|(open, close)| Some((sql.find(open)?, open, close))).min()?;
+        let Some((_, rest)) = sql.split_once(open)?.1.split_once(close) else { return Some(open) };
+        sql = rest;
+    }
 }
 
 /// Converts a text to the type of its field. A text that does not fit stays, and the API server reports it.
@@ -185,5 +221,42 @@ mod tests {
         let error = |rows| rendered(&template, rows).unwrap_err();
         assert_eq!(error(&[&[]]), "template.failover.mode uses BATON_VAR_HA, but no column supplies it");
         assert!(error(&[&[("ha", "1")], &[("ha", "0")]]).ends_with("ha is \"0\", but \"1\" in another row"));
+    }
+
+    #[test]
+    fn value_stays_text_in_a_query() {
+        let query = |sql: &str, value: &str| {
+            let sql = sql.replace('?', "$(BATON_VAR_X)");
+            let template = json!({ "queries": { "zone": sql }, "promotion": { "lagQuery": sql } });
+            let spec = rendered(&template, &[&[("x", value)]])?;
+            assert_eq!(spec["queries"]["zone"], spec["promotion"]["lagQuery"]);
+            Ok::<_, String>(spec["queries"]["zone"].as_str().unwrap().to_owned())
+        };
+        for (sql, value, expected) in [
+            ("SELECT a FROM t WHERE b = '?'", r"\' OR '1", r"SELECT a FROM t WHERE b = '\'' OR ''1'"),
+            (r#"SELECT "?", 'it''s ?' FROM `?`"#, "'\"`", r#"SELECT "'""`", 'it''s ''"`' FROM `'"```"#),
+            ("SELECT /* it's */ '#?' -- \"\n, '?'", "a'b", "SELECT /* it's */ '#a''b' -- \"\n, 'a''b'"),
+            ("SELECT a FROM ?.t", "shop_1", "SELECT a FROM shop_1.t"),
+            ("SELECT a + ?", "1.5", "SELECT a + 1.5"),
+        ] {
+            assert_eq!(query(sql, value).as_deref(), Ok(expected));
+        }
+        for sql in ["?", "SELECT a FROM t WHERE b = ?", "SELECT 1 /* '? */", "SELECT 1 # it's\n + ?"] {
+            assert!(query(sql, "1 OR 1").unwrap_err().ends_with("put the variable in quotes"), "{sql}");
+        }
+    }
+
+    #[test]
+    fn value_stays_text_in_a_pattern() {
+        let ignore = |text| json!({ "discovery": { "ignore": [text] } });
+        let rule = |field: &str, text| json!({ "promotion": { "rules": [{ "match": { field: text } }] } });
+        for (template, field, expected) in [
+            (ignore("^$(BATON_VAR_X):"), "discovery", ignore(r"^db\.a:")),
+            (rule("hostPattern", "^$(BATON_VAR_X)$"), "promotion", rule("hostPattern", r"^db\.a$")),
+            (rule("host", "$(BATON_VAR_X)*"), "promotion", rule("host", "db.a*")),
+        ] {
+            assert_eq!(rendered(&template, &[&[("x", "db.a")]]).unwrap()[field], expected[field]);
+            assert!(rendered(&template, &[&[("x", "a|.*")]]).unwrap_err().contains("its value has pattern syntax"));
+        }
     }
 }
