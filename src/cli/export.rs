@@ -74,7 +74,8 @@ pub(super) struct Export {
     /// Directory to write the binary log and its manifest to.
     #[arg(long, env = "BATON_FOLDER")]
     folder: PathBuf,
-    /// Base name of the output files, without the extensions .binlog and .json.
+    /// Base name of the output files, without the extensions .binlog and .json. If BATON_EXPORT_KEY holds the output of
+    /// age-keygen, the binary log is encrypted and ends in .binlog.age.
     #[arg(long, env = "BATON_FILE")]
     file: String,
     #[command(flatten)]
@@ -133,6 +134,7 @@ fn order(args: Export) -> Result<ExportRequest, String> {
         folder: args.folder,
         name: args.file,
         bucket: bucket(args.bucket)?,
+        key: env::var_os("BATON_EXPORT_KEY").map(|key| key.to_string_lossy().as_ref().into()),
         deadline: Duration::from_secs(args.deadline_seconds),
     })
 }

@@ -56,6 +56,7 @@ fn order(server: &ServerAddr, extra: &GtidSet, folder: &Path) -> ExportRequest {
         folder: folder.to_owned(),
         name: "shop-db-1".to_owned(),
         bucket: None,
+        key: None,
         deadline: Duration::from_secs(60),
     }
 }

@@ -21,7 +21,7 @@ use baton::{
         topology::{Options, Topology},
     },
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy},
     net::{TcpListener, TcpStream},
@@ -43,10 +43,10 @@ struct Job {
 
 impl Job {
     /// Builds the Job's command as the operator does, and resolves its Secret references as the kubelet would.
-    fn new(one: &Quarantined, storage: &Storage) -> Self {
+    fn new(one: &Quarantined, storage: &Storage, backup: &Value) -> Self {
         let endpoint = format!("https://127.0.0.1:{}", storage.port());
         let s3 = json!({ "bucket": BUCKET, "prefix": PREFIX, "endpoint": endpoint, "secretName": "storage" });
-        let spec = json!({ "credentials": { "secretName": "server" }, "failover": { "export": { "s3": s3 } } });
+        let spec = json!({ "credentials": { "secretName": "server" }, "failover": { "export": { "s3": s3 } }, "backup": backup });
         let spec: MysqlClusterSpec = serde_json::from_value(spec).unwrap();
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let settings = settings_of(&spec, &BTreeMap::new()).unwrap();
@@ -62,6 +62,7 @@ impl Job {
             // A Secret created with `kubectl create secret --from-file` often has a trailing newline.
             (("storage", "secret-access-key"), concat!("storage-key", "\n")),
             (("storage", "ca.crt"), &certificate),
+            (("backup-key", "identity"), include_str!("../../crates/baton-backup/tests/format-1/key.txt")),
         ]);
         let value = |variable: &k8s_openapi::api::core::v1::EnvVar| {
             let source = variable.value_from.as_ref().and_then(|source| source.secret_key_ref.as_ref());
@@ -127,6 +128,15 @@ async fn executed(server: &Server) -> GtidSet {
     server.value("SELECT @@global.gtid_executed").await.unwrap().parse().unwrap()
 }
 
+async fn is_encrypted_with_the_key_of_the_backups(one: &Quarantined, storage: &Storage, bucket: &Path) {
+    let backup = json!({ "volume": { "claimName": "backups" }, "encryption": { "secretName": "backup-key" } });
+    let job = Job::new(one, storage, &backup);
+    job.run().await.unwrap();
+    let stored = std::fs::read(bucket.join(job.place.strip_prefix("s3://saved/").unwrap())).unwrap();
+    assert!(stored.starts_with(b"age-encryption.org/v1\n") && stored.len() > ROWS * 1_000_000);
+    assert!(!String::from_utf8_lossy(&stored).contains("xxxxxxxxxxxxxxxx"));
+}
+
 #[tokio::test]
 async fn errant_transactions_are_exported_to_object_storage() {
     let options = Options { durable: false, ..Options::new(Series::Mysql97, 0) };
@@ -147,7 +157,7 @@ async fn errant_transactions_are_exported_to_object_storage() {
         acknowledged: Acknowledged::Impossible,
         reason: String::new(),
     };
-    let job = Job::new(&one, &storage);
+    let job = Job::new(&one, &storage, &Value::Null);
 
     // Storage misconfigurations are reported before the Job connects to MySQL.
     for (name, value, words) in [
@@ -180,6 +190,8 @@ async fn errant_transactions_are_exported_to_object_storage() {
     let args = ["--verify-binlog-checksum", "--base64-output=DECODE-ROWS", "--verbose", &file.to_string_lossy()];
     let text = run(&reader.to_string_lossy(), &args).unwrap();
     assert_eq!(text.matches("### INSERT INTO `app`.`t`").count(), ROWS);
+
+    is_encrypted_with_the_key_of_the_backups(&one, &storage, &bucket).await;
 
     // A damaged object is detected and uploaded again. If the export is complete, the Job succeeds without the MySQL
     // server.

@@ -173,8 +173,7 @@ async fn old_primary_is_rebuilt_by_clone_and_becomes_a_replica() {
     let storage = Storage::start().await.unwrap();
     let bucket = storage.bucket("saved").unwrap();
     let endpoint = format!("https://127.0.0.1:{}", storage.port());
-    let export =
-        json!({ "s3": { "bucket": "saved", "endpoint": endpoint, "prefix": "mysql", "secretName": "storage" } });
+    let export = json!({ "s3": { "bucket": "saved", "endpoint": endpoint, "prefix": "mysql", "secretName": "storage" }, "unencrypted": true });
     let (mut topology, fixture, volume, _logs, _runner) = stage("rebuild", &["--skip-replica-start=ON"], &export).await;
     let keys = json!({ "access-key-id": KEY_ID, "secret-access-key": KEY, "ca.crt": storage.certificate().unwrap() });
     let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "storage" }, "stringData": keys });

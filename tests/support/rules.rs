@@ -16,7 +16,12 @@ pub fn schemas() -> &'static BTreeMap<String, Value> {
 
 fn generated() -> BTreeMap<String, Value> {
     let definitions = crds::definitions().unwrap();
-    let schema = |crd: &serde_json::Value| crd.pointer("/spec/versions/0/schema/openAPIV3Schema").unwrap().clone();
+    // With `optionalOldSelf`, the API server binds an optional value. This validator binds the value itself, or null.
+    let schema = |crd: &serde_json::Value| {
+        let text = crd.pointer("/spec/versions/0/schema/openAPIV3Schema").unwrap().to_string();
+        let text = text.replace("oldSelf.hasValue()", "oldSelf != null").replace("oldSelf.value()", "oldSelf");
+        serde_json::from_str::<Value>(&text).unwrap()
+    };
     let of = |crd| {
         serde_json::to_value(crd).map(|crd| (crd["spec"]["names"]["kind"].as_str().unwrap().to_owned(), schema(&crd)))
     };

@@ -3,6 +3,7 @@
 //!
 //! The file gets its final name only when it is complete and durable: it is written under a temporary name, synced,
 //! hashed and renamed. The manifest is written after it. A second run finds both files and does nothing.
+//! With a key, the binary log is encrypted before it reaches the disk.
 
 pub mod s3;
 
@@ -19,9 +20,21 @@ use baton_mysql::{
     error::SessionError,
     options::{Account, Options, Tls},
 };
+use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
+
+use crate::keys::{Keys, Writer};
+
+/// The temporary file of the binary log.
+type Output = Writer<BufWriter<File>>;
+
+/// Returns the extension of an exported binary log.
+#[must_use]
+pub fn extension(encrypted: bool) -> &'static str {
+    if encrypted { "binlog.age" } else { "binlog" }
+}
 
 /// Parameters of one export.
 #[derive(Debug)]
@@ -44,6 +57,8 @@ pub struct ExportRequest {
     pub name: String,
     /// Bucket to upload the files to. With `None`, they only stay in the directory.
     pub bucket: Option<s3::Bucket>,
+    /// The output of `age-keygen`, whose first key encrypts the binary log.
+    pub key: Option<SecretString>,
     /// Timeout for the whole export.
     pub deadline: Duration,
 }
@@ -65,6 +80,9 @@ pub enum ExportJobError {
         /// Underlying I/O error.
         error: io::Error,
     },
+    /// The key cannot be parsed.
+    #[error(transparent)]
+    Key(crate::Error),
     /// The export timed out.
     #[error("the export timed out after {0:?}")]
     Late(Duration),
@@ -87,9 +105,9 @@ pub enum ExportJobError {
 pub struct Manifest {
     /// File name of the binary log, in the same directory.
     pub file: String,
-    /// Size of the binary log in bytes.
+    /// Size of that file in bytes.
     pub bytes: u64,
-    /// SHA-256 of the binary log, in hexadecimal.
+    /// SHA-256 of that file, in hexadecimal.
     pub sha256: String,
     /// Cluster as `namespace/name`.
     pub cluster: String,
@@ -133,9 +151,8 @@ pub fn save_copy(
     copy: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> Result<Manifest, ExportJobError> {
     order.check_name()?;
-    let (_, partial) = paths(order, "binlog");
-    let mut out = BufWriter::new(File::create(&partial).map_err(at(&partial))?);
-    copy(&mut out).map_err(at(&partial))?;
+    let mut out = create(order)?;
+    copy(&mut out).map_err(at(&paths(order, order.extension()).1))?;
     complete(order, out, &Exported { version, first_file: String::new(), found: order.extra.clone() })
 }
 
@@ -160,7 +177,7 @@ async fn export_and_upload(order: &ExportRequest, source: &ServerAddr) -> Result
 fn existing(order: &ExportRequest) -> Option<Manifest> {
     let text = fs::read_to_string(order.folder.join(order.file("json"))).ok()?;
     let manifest: Manifest = serde_json::from_str(&text).ok()?;
-    let (bytes, sha256) = digest(&order.folder.join(order.file("binlog"))).ok()?;
+    let (bytes, sha256) = digest(&order.folder.join(order.file(order.extension()))).ok()?;
     (order.matches(&manifest) && (manifest.bytes, &manifest.sha256) == (bytes, &sha256)).then_some(manifest)
 }
 
@@ -178,22 +195,31 @@ impl ExportRequest {
         if is_valid { Ok(()) } else { Err(ExportJobError::Name(self.name.clone())) }
     }
 
+    fn extension(&self) -> &'static str {
+        extension(self.key.is_some())
+    }
+
     fn file(&self, extension: &str) -> String {
         format!("{}.{extension}", self.name)
     }
 
     /// Checks whether a manifest is for the same file name, GTID set and server as this export.
     fn matches(&self, manifest: &Manifest) -> bool {
-        manifest.file == self.file("binlog")
+        manifest.file == self.file(self.extension())
             && manifest.asked == self.extra.to_string()
             && manifest.server == self.server.to_string()
     }
 }
 
+fn create(order: &ExportRequest) -> Result<Output, ExportJobError> {
+    let keys = order.key.as_ref().map(|key| Keys::parse(key.expose_secret())).transpose();
+    let keys = keys.map_err(ExportJobError::Key)?.unwrap_or_default();
+    let (_, partial) = paths(order, order.extension());
+    File::create(&partial).and_then(|file| keys.writer(BufWriter::new(file))).map_err(at(&partial))
+}
+
 async fn write(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
-    let (_, partial) = paths(order, "binlog");
-    let file = File::create(&partial).map_err(at(&partial))?;
-    let mut out = BufWriter::new(file);
+    let mut out = create(order)?;
     let options = Options::for_account(order.account.clone(), order.tls.clone());
     let exported = binlog::export(source, &options, &order.extra, |bytes| out.write_all(bytes)).await;
     let exported = exported.map_err(|error| match error {
@@ -204,8 +230,9 @@ async fn write(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, E
 }
 
 /// Flushes the binary log, gives it its name, and writes the manifest.
-fn complete(order: &ExportRequest, out: BufWriter<File>, exported: &Exported) -> Result<Manifest, ExportJobError> {
-    let (path, partial) = paths(order, "binlog");
+fn complete(order: &ExportRequest, out: Output, exported: &Exported) -> Result<Manifest, ExportJobError> {
+    let (path, partial) = paths(order, order.extension());
+    let out = out.finish().map_err(at(&partial))?;
     let file = out.into_inner().map_err(|error| at(&partial)(error.into_error()))?;
     file.sync_all().map_err(at(&partial))?;
     // Hash the file as read back, not the bytes that were passed to the writer.
@@ -227,7 +254,7 @@ fn complete(order: &ExportRequest, out: BufWriter<File>, exported: &Exported) ->
 
 fn manifest(order: &ExportRequest, exported: &Exported, bytes: u64, sha256: String) -> Manifest {
     Manifest {
-        file: order.file("binlog"),
+        file: order.file(order.extension()),
         bytes,
         sha256,
         cluster: order.cluster.clone(),
@@ -267,4 +294,41 @@ fn digest(path: &Path) -> io::Result<(u64, String)> {
 /// Finalizes a hash and returns it in hexadecimal.
 fn hex(hash: Sha256) -> String {
     data_encoding::HEXLOWER.encode(&hash.finalize())
+}
+
+#[cfg(test)]
+mod tests {
+    use baton_mysql::options::TlsMode;
+
+    use super::*;
+
+    const KEY: &str = include_str!("../tests/format-1/key.txt");
+
+    #[test]
+    fn export_with_a_key_is_an_age_file_and_an_invalid_key_writes_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let order = |key: &str| ExportRequest {
+            server: "db-1:3306".parse().unwrap(),
+            account: Account { user: String::new(), password: "".into() },
+            tls: Tls::new(TlsMode::Disabled, None, None, Default::default()),
+            extra: GtidSet::default(),
+            cluster: String::new(),
+            record: String::new(),
+            folder: folder.path().to_owned(),
+            name: "errant".to_owned(),
+            bucket: None,
+            key: Some(key.into()),
+            deadline: Duration::ZERO,
+        };
+        let rows = b"customer rows".repeat(20_000);
+        let save = |key| save_copy(&order(key), String::new(), |output| output.write_all(&rows));
+        assert!(matches!(save(""), Err(ExportJobError::Key(_))));
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+
+        let manifest = save(KEY).unwrap();
+        assert_eq!(manifest.file, "errant.binlog.age");
+        let identity: age::x25519::Identity = KEY.lines().last().unwrap().parse().unwrap();
+        assert!(age::decrypt(&identity, &fs::read(folder.path().join(&manifest.file)).unwrap()).unwrap() == rows);
+        assert_eq!(existing(&order(KEY)), Some(manifest));
+    }
 }

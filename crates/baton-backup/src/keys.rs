@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use age::{Decryptor, Encryptor, Identity, Recipient, pq, x25519};
+use age::{Decryptor, Encryptor, Identity, Recipient, pq, stream::StreamWriter, x25519};
 
 use crate::{Kind, Result};
 
@@ -76,11 +76,16 @@ impl Keys {
         output: &mut dyn Write,
         produce: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
-        let Some(key) = self.0.first() else { return compress(output, produce) };
+        let mut writer = self.writer(output)?;
+        compress(&mut writer, produce)?;
+        writer.finish().map(drop)
+    }
+
+    /// Returns a writer that encrypts for the first key, if there is one.
+    pub(crate) fn writer<W: Write>(&self, output: W) -> io::Result<Writer<W>> {
+        let Some(key) = self.0.first() else { return Ok(Writer::Plain(output)) };
         let encryptor = Encryptor::with_recipients([&*key.recipient as _].into_iter()).map_err(io::Error::other)?;
-        let mut encrypted = encryptor.wrap_output(output)?;
-        compress(&mut encrypted, produce)?;
-        encrypted.finish().map(drop)
+        Ok(Writer::Encrypted(Box::new(encryptor.wrap_output(output)?)))
     }
 
     /// Passes the original content of `input` to `consume`.
@@ -95,6 +100,38 @@ impl Keys {
         }
         let decrypted = Decryptor::new(input).and_then(|it| it.decrypt(self.0.iter().map(|key| &*key.identity as _)));
         decompress(&mut decrypted.map_err(io::Error::other)?, consume)
+    }
+}
+
+/// The result of [`Keys::writer`]. Its output is complete only after [`Writer::finish`].
+pub(crate) enum Writer<W> {
+    Plain(W),
+    Encrypted(Box<StreamWriter<W>>),
+}
+
+impl<W: Write> Writer<W> {
+    pub(crate) fn finish(self) -> io::Result<W> {
+        match self {
+            Self::Plain(output) => Ok(output),
+            Self::Encrypted(output) => output.finish(),
+        }
+    }
+
+    fn output(&mut self) -> &mut dyn Write {
+        match self {
+            Self::Plain(output) => output,
+            Self::Encrypted(output) => output,
+        }
+    }
+}
+
+impl<W: Write> Write for Writer<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.output().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.output().flush()
     }
 }
 

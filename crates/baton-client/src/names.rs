@@ -70,6 +70,7 @@ pub fn invalid_in(spec: &MysqlClusterSpec) -> Option<String> {
         ("routing.consul.secretName", routing.and_then(|it| it.consul.as_ref()?.secret_name.as_ref())),
         ("failover.export.volumeClaimName", export.and_then(|it| it.volume_claim_name.as_ref())),
         ("failover.export.s3.secretName", export.and_then(|it| Some(&it.s3.as_ref()?.secret_name))),
+        ("failover.export.encryption.secretName", export.and_then(|it| Some(&it.encryption.as_ref()?.secret_name))),
     ];
     let proxies = routing.into_iter().flat_map(|routing| &routing.proxies).filter_map(|proxy| proxy.proxysql.as_ref());
     let proxies = proxies.map(|proxy| ("routing.proxies.proxysql.secretName", Some(&proxy.secret_name)));
@@ -124,6 +125,7 @@ mod tests {
             ),
             ("failover.export.volumeClaimName", export(json!({ "volumeClaimName": name }))),
             ("failover.export.s3.secretName", export(json!({ "s3": { "bucket": "b", "secretName": name } }))),
+            ("failover.export.encryption.secretName", export(json!({ "encryption": { "secretName": name } }))),
             ("hook h: http.secretName", hook("http", json!({ "url": "http://h", "secretName": name }))),
             ("hook h: sql.secretName", hook("sql", json!({ "statement": "DO 1", "secretName": name }))),
             ("hook h: dns.rfc2136.tsigSecretName", hook("dns", json!({ "rfc2136": dns }))),

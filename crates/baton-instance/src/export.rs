@@ -56,6 +56,7 @@ pub(super) fn order(manager: &Manager, request: &Export) -> Result<ExportRequest
         folder: manager.settings.volume().exports(),
         name: request.file.clone(),
         bucket: None,
+        key: None,
         deadline: DEADLINE,
     })
 }

@@ -23,6 +23,8 @@ pub(in crate::controllers) enum Target {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExportSettings {
     pub(in crate::controllers) target: Target,
+    /// Name of the Secret with the key that encrypts the export.
+    pub(in crate::controllers) key: Option<String>,
     pub(in crate::controllers) credentials: String,
     pub(in crate::controllers) tls: Tls,
     /// Host names for certificate verification, for servers that are addressed by IP.

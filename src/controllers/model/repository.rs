@@ -23,7 +23,7 @@ use crate::{
 /// Mount path of a repository on a volume.
 const FOLDER: &str = "/repository";
 /// Key of the encryption Secret.
-const IDENTITY: &str = "identity";
+pub(crate) const IDENTITY: &str = "identity";
 /// Maximum size of the values that are read from one Secret, in bytes.
 const SECRET_MAX: usize = 256 * 1024;
 

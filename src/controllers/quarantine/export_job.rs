@@ -7,7 +7,8 @@ use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, EnvVar, PersistentVolumeC
 use sha2::{Digest, Sha256};
 
 use crate::{
-    controllers::model::{exports::Target, pods::PodServer},
+    backup::export::extension,
+    controllers::model::{exports::Target, pods::PodServer, repository::IDENTITY},
     core::{
         instances::protocol,
         model::id::{ClusterKey, ServerAddr},
@@ -106,7 +107,12 @@ pub fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServe
             instances.filter_map(|(addr, pod)| Some((addr.clone(), pod.facts.labels.get(LABEL_INSTANCE)?.clone())));
         spec.instances.as_ref().map(|_| Target::Instances(named.collect()))
     };
+    // An instance's own volume has the same data without encryption.
+    let export = spec.failover.export.as_ref().filter(|export| !export.unencrypted);
+    let of_backups = spec.backup.as_ref().and_then(|backup| backup.repository.encryption.as_ref());
+    let key = export.and_then(|export| export.encryption.as_ref().or(of_backups));
     Some(ExportSettings {
+        key: key.map(|key| key.secret_name.clone()),
         target: spec.failover.export.as_ref().map_or_else(own_volumes, Target::of)?,
         credentials: spec.credentials.secret_name.clone(),
         tls: spec.tls.clone(),
@@ -144,14 +150,15 @@ impl Export {
     pub fn of(key: &ClusterKey, uid: &str, config: &ExportSettings, entry: &Quarantined) -> Option<Self> {
         let set = entry.extra.as_ref()?.to_string();
         let record = entry.record.as_deref().unwrap_or_default();
-        let purpose = format!("{uid}|{record}|{}|{set}|{}", entry.server, config.target.identity());
+        let encrypted = if config.key.is_some() { "|age" } else { "" };
+        let purpose = format!("{uid}|{record}|{}|{set}|{}{encrypted}", entry.server, config.target.identity());
         let digest: String = Sha256::digest(purpose).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
         let plain = |text: &str| -> String {
             text.chars().map(|c| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' }).collect()
         };
         let host: String = plain(entry.server.host()).trim_start_matches(['-', '.']).chars().take(100).collect();
         let file = format!("{}-{host}-{}-{digest}", key.name, entry.server.port());
-        let place = format!("{}/{file}.binlog", config.target.folder(&entry.server)?);
+        let place = format!("{}/{file}.{}", config.target.folder(&entry.server)?, extension(config.key.is_some()));
         Some(Self { job: format!("baton-export-{digest}"), place, file, set })
     }
 
@@ -200,6 +207,7 @@ impl Export {
             secret("BATON_PASSWORD", &config.credentials, "password"),
         ];
         env.extend(config.target.env());
+        env.extend(config.key.as_ref().map(|name| secret("BATON_EXPORT_KEY", name, IDENTITY)));
         let mut volumes = vec![(config.target.volume(), FOLDER.to_owned(), true)];
         if let Some(ca) = &config.tls.ca_secret_name {
             volumes.push((secret_volume("ca", ca), "/tls/ca".to_owned(), false));
@@ -233,6 +241,8 @@ impl Export {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::core::report::status::Acknowledged;
 
@@ -254,6 +264,7 @@ mod tests {
     fn config(target: Target) -> ExportSettings {
         ExportSettings {
             target,
+            key: None,
             credentials: "shop".to_owned(),
             tls: mysql_cluster::Tls::default(),
             had_tls: Default::default(),
@@ -327,5 +338,26 @@ mod tests {
         insta::assert_yaml_snapshot!(serde_json::to_value((&task.volumes, env.collect::<Vec<_>>())).unwrap());
         let plain = Target::S3(S3Export { prefix: None, ..bucket() });
         assert_eq!(plain.folder(&"db:3306".parse().unwrap()).unwrap(), "s3://saved");
+    }
+
+    #[test]
+    fn export_uses_its_own_key_or_else_that_of_the_backups() {
+        let backup = json!({ "volume": { "claimName": "backups" }, "encryption": { "secretName": "backup-key" } });
+        let used = |backup: &Value, mut export: Value| {
+            export["volumeClaimName"] = json!("saved");
+            let spec = serde_json::from_value(json!({ "backup": backup, "failover": { "export": export } })).unwrap();
+            let (key, one, config) =
+                (key(), one("db-1:3306", None, 103), settings_of(&spec, &BTreeMap::new()).unwrap());
+            let export = Export::of(&key, "a", &config, &one).unwrap();
+            let Work::Program(task) = export.task(&key, "a", &config, &one).work else { panic!("not a program") };
+            let variable = task.env.into_iter().find(|variable| variable.name == "BATON_EXPORT_KEY");
+            assert_eq!(export.place.ends_with(".binlog.age"), variable.is_some(), "{}", export.place);
+            (export.job, variable.map(|variable| variable.value_from.unwrap().secret_key_ref.unwrap().name))
+        };
+        let (plain, inherited) = (used(&Value::Null, json!({})), used(&backup, json!({})));
+        assert_eq!((plain.1.as_deref(), inherited.1.as_deref()), (None, Some("backup-key")));
+        assert_ne!(plain.0, inherited.0, "an export in clear text must not count as the encrypted one");
+        assert_eq!(used(&backup, json!({ "encryption": { "secretName": "own" } })).1.as_deref(), Some("own"));
+        assert_eq!(used(&backup, json!({ "unencrypted": true })), plain);
     }
 }

@@ -11,6 +11,7 @@ spec:
     config: {skip-external-locking: null, max_binlog_cache_size: 18446744073709551615}
   backup:
     s3: {bucket: "s3://backups", prefix: shop/, endpoint: "https://minio:9000/", secretName: s3}
+    encryption: {secretName: backup-key}
     resources: {limits: {cpu: 1.5}}
   restore:
     gcs: {bucket: "gs://backups/", prefix: /mysql/shop/, secretName: gcs}

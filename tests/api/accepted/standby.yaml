@@ -4,7 +4,7 @@ metadata:
   name: standby
 spec:
   instances: {image: "mysql:8.4", storage: {size: 20Gi}}
-  backup: {s3: {secretName: s3, bucket: backups, prefix: west}}
+  backup: {s3: {secretName: s3, bucket: backups, prefix: west}, unencrypted: true}
   standby:
     role: Primary
     acceptDataLoss: 3

@@ -112,7 +112,16 @@ fn released_examples_are_accepted() {
         let ours: Vec<_> = objects.iter().filter(|object| object["apiVersion"] == "mysql.baton.dev/v1alpha1").collect();
         assert!(ours.len() > 10, "{release}: {}", ours.len());
         for object in ours {
-            assert_eq!(broken(object, None), [""; 0], "{release}: {object}");
+            assert_eq!(broken(object, Some(object)), [""; 0], "{release}: {object}");
+            // A new object needs only the lines that its refusal names, as the upgrade notes say.
+            let mut new = object.clone();
+            for section in ["/spec/backup", "/spec/failover/export"] {
+                let advice = format!("add one line to {}:", section[1..].replace('/', "."));
+                if broken(object, None).iter().any(|error| error.contains(&advice)) {
+                    new.pointer_mut(section).unwrap()["unencrypted"] = json!(true);
+                }
+            }
+            assert_eq!(broken(&new, None), [""; 0], "{release}: {new}");
         }
     }
 }

@@ -125,6 +125,7 @@ async fn a_released_export_is_verified_and_read_whole() {
         folder: folder.path().to_owned(),
         name: "errant".to_owned(),
         bucket: None,
+        key: None,
         // A finished export is recognized by its checksum, without a connection.
         deadline: Duration::ZERO,
     };

@@ -94,6 +94,7 @@ pub(crate) fn mysql_port() -> u16 {
 #[x_kube(validation = ("!has(self.promotion) || !has(self.promotion.maxLag) || has(self.promotion.lagQuery)", "promotion.maxLag requires promotion.lagQuery"))]
 #[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain) || has(self.queries) && has(self.queries.domain)", "routing.dns requires routing.dns.name or spec.domain, or else queries.domain"))]
 #[x_kube(validation = ("!has(self.routing) || has(self.instances) && !has(self.servers) && !has(self.podSelector) || (has(self.routing.primaryService) || !has(self.routing.primaryServiceOptions)) && (has(self.routing.replicaService) || !has(self.routing.replicaServiceOptions))", "routing.primaryServiceOptions requires routing.primaryService, and routing.replicaServiceOptions requires routing.replicaService"))]
+#[x_kube(validation = export::key_rule())]
 #[x_kube(validation = ("!has(self.backup) || has(self.backup.image) || has(self.instances)", "backup.image is required without instances; set it to a MySQL image with the version of the servers"))]
 #[x_kube(validation = ("!has(self.restore) || has(self.instances) && !has(self.servers) && !has(self.podSelector)", "restore requires instances, without servers or podSelector"))]
 #[x_kube(validation = ("!has(self.restore) || has(oldSelf.restore)", "restore cannot be added to an existing cluster; create a new MysqlCluster with another name"))]

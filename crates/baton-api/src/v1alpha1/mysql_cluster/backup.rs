@@ -2,7 +2,7 @@
 
 pub mod status;
 
-use kube::KubeSchema;
+use kube::{KubeSchema, core::Rule};
 use serde::{Deserialize, Serialize};
 
 use super::instances::Resources;
@@ -19,17 +19,39 @@ pub fn archiver_name(cluster: &str) -> String {
     format!("{cluster}-archiver")
 }
 
+/// Returns a rule that refuses an object for which the CEL expression `condition` holds, unless it held before the update.
+///
+/// The API server's own ratcheting is not enough. It ends with any change of the object, and before Kubernetes 1.33 it does
+/// not apply to writes of the status.
+pub(super) fn newly(condition: &str, message: &str) -> Rule {
+    let before = condition.replace("self", "oldSelf.value()");
+    Rule::new(format!("!({condition}) || oldSelf.hasValue() && {before}")).message(message).optional_old_self(true)
+}
+
+/// The rule that an object with the fields `encryption` and `unencrypted` uses only one.
+pub(super) const ONE_CHOICE: (&str, &str) = (
+    "!has(self.encryption) || !has(self.unencrypted) || !self.unencrypted",
+    "encryption and unencrypted: true contradict each other; remove one",
+);
+
 /// Settings for backups and the binary log archive.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)", "exactly one of s3, gcs, azure and volume must be set"))]
 #[x_kube(validation = ("has(self.serviceAccountName) || has(self.volume) || has(self.s3) && has(self.s3.secretName) || has(self.gcs) && has(self.gcs.secretName) || has(self.azure) && has(self.azure.secretName)", "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"))]
 #[x_kube(validation = ("!has(self.backUpNearLimit) || !self.backUpNearLimit || has(self.restoreTimeLimit)", "backUpNearLimit needs restoreTimeLimit"))]
+#[x_kube(validation = ONE_CHOICE)]
+#[x_kube(validation = newly("!has(self.volume) && !has(self.encryption) && !(has(self.unencrypted) && self.unencrypted)", "backups would reach the bucket in clear text; add one line to spec.backup: `encryption: {secretName: NAME}` for an age key, or `unencrypted: true`. Earlier backups without encryption can be restored with either"))]
 #[non_exhaustive]
 pub struct Backup {
     /// Location, credentials and key of the repository.
     #[serde(flatten)]
     pub repository: Repository,
+
+    /// If true, backups and binary logs are stored without encryption. A bucket needs either this or encryption.
+    /// Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unencrypted: bool,
 
     /// Settings for the binary log archive.
     #[serde(default)]
@@ -95,8 +117,8 @@ pub struct Repository {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<Volume>,
 
-    /// Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
-    /// the replication account. Default: none.
+    /// Key of the data in the repository. A backup holds all data and the password of the replication account, so
+    /// spec.backup with a bucket needs either this or unencrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
 
@@ -249,12 +271,12 @@ pub struct Volume {
     pub prefix: Option<String>,
 }
 
-/// The key of an encrypted repository.
+/// The key that encrypts a repository or an export.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Encryption {
     /// Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
-    /// first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+    /// first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
     #[schemars(length(min = 1, max = 253), regex(pattern = NAME))]
     pub secret_name: String,
 }

@@ -1,14 +1,27 @@
 //! `spec.failover.export`: the volume or S3 bucket to which errant transactions are exported.
 
-use kube::KubeSchema;
+use kube::{KubeSchema, core::Rule};
 use serde::{Deserialize, Serialize};
 
+use super::backup::{Encryption, ONE_CHOICE, newly};
 use crate::v1alpha1::storage_names;
+
+/// Returns the rule for a cluster's spec that an export to a bucket has a key, or is declared to have none.
+pub(super) fn key_rule() -> Rule {
+    newly(
+        "has(self.failover.export) && has(self.failover.export.s3) && !has(self.failover.export.encryption) && \
+         !(has(self.failover.export.unencrypted) && self.failover.export.unencrypted) && \
+         !(has(self.backup) && has(self.backup.encryption))",
+        "exports would reach the bucket in clear text; add one line to spec.failover.export: \
+         `encryption: {secretName: NAME}` for an age key, or `unencrypted: true`",
+    )
+}
 
 /// Destination for exported errant transactions.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.volumeClaimName) != has(self.s3)", "failover.export must have exactly one of volumeClaimName and s3"))]
+#[x_kube(validation = ONE_CHOICE)]
 pub struct Export {
     /// Name of a PersistentVolumeClaim in this namespace to export to. The export Job writes as user and group 65532,
     /// unless the operator is configured with another security context for Jobs.
@@ -20,6 +33,15 @@ pub struct Export {
     /// Bucket to export to, on AWS S3 or compatible storage such as MinIO, Ceph or Garage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Export>,
+
+    /// Key that encrypts the exported binary log. Default: that of spec.backup, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+
+    /// If true, the export is not encrypted, even if spec.backup has a key. A bucket needs either this or a key.
+    /// Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unencrypted: bool,
 }
 
 /// Location and credentials of an S3 bucket.
@@ -32,8 +54,7 @@ pub struct S3Export {
     #[x_kube(validation = ("self.matches('^(s3://)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/?$')", "export.s3.bucket must be the name of a bucket: lower-case letters, digits, hyphens and dots; put a path into prefix"))]
     pub bucket: String,
 
-    /// URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
-    /// unencrypted. Default: AWS.
+    /// URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
