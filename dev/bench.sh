@@ -24,5 +24,5 @@ dev/kubernetes/down.sh
 dev/kubernetes/up.sh
 dev/images/load.sh baton
 dev/helm install baton charts/baton --namespace bench --create-namespace --wait --timeout 300s \
-  --set 'image.tag=dev,fleets.enabled=true,jobs.enabled=true,jobs.waiting=2,jobs.namespaces={bench}' >/dev/null
+  --set 'image.tag=dev,fleets.enabled=true,jobs.enabled=true,jobs.waiting=2,jobs.namespaces={bench},allowedRoutes.bench={*}' >/dev/null
 run --pods "$@"

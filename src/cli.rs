@@ -147,7 +147,8 @@ struct Operator {
     #[arg(long, env = "BATON_NODES", default_value_t = true, action = clap::ArgAction::Set)]
     nodes: bool,
     /// Proxies, DNS servers and Consul agents that a namespace may use in spec.routing, separated by commas. Each entry is
-    /// NAMESPACE=HOST:PORT or NAMESPACE=HOST:PORT/TARGET, for example shop=10.0.0.9:9999/shop/*. Default: no restriction.
+    /// NAMESPACE=HOST:PORT or NAMESPACE=HOST:PORT/TARGET, for example shop=10.0.0.9:9999/shop/*, or NAMESPACE=* for any.
+    /// Default: no restriction.
     #[arg(long, env = "BATON_ALLOWED_ROUTES", value_name = "ENTRIES")]
     allowed_routes: Option<AllowedRoutes>,
     /// Name of the Lease for leader election.

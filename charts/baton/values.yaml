@@ -30,8 +30,9 @@ crds:
 namespaces: []
 
 # The proxies, DNS servers and Consul agents that each namespace may use in spec.routing, as HOST:PORT or
-# HOST:PORT/TARGET (docs/routing.md). Empty allows any. Otherwise a namespace may use only its own entries, for example:
+# HOST:PORT/TARGET (docs/security-controls.md), for example:
 #   shop: ["10.0.0.9:9999/shop/*", "10.0.0.53:53/*.shop.example"]
+# {"*": ["*"]} allows any. While this is empty, new or changed routes are refused, and existing ones keep working.
 allowedRoutes: {}
 
 lease:
@@ -221,8 +222,10 @@ api:
   # For Proxy: groups with write access.
   powerGroups: []
   tls:
-    # Secret of type kubernetes.io/tls. Empty disables TLS, which is safe only behind a proxy that terminates TLS.
+    # Secret of type kubernetes.io/tls. Every authentication method but None needs this or terminatedElsewhere.
     secretName: ""
+    # Serve plain HTTP if there is no secretName, because a proxy or a service mesh ends TLS.
+    terminatedElsewhere: false
     # Secret whose key `ca.crt` holds the CA for client certificates. A certificate's common name is the user name.
     clientCaSecretName: ""
   service:
@@ -241,7 +244,8 @@ networkPolicy:
   enabled: true
   # Peers that may reach the API, in the format of a NetworkPolicy `from`. Empty allows all.
   apiFrom: []
-  # Peers that may scrape the metrics, in the same format. Empty allows all.
+  # Peers that may scrape the metrics, in the same format. Empty allows the release namespace and the namespace
+  # monitoring. [{namespaceSelector: {}}] allows all pods.
   metricsFrom: []
   # Egress rules for the operator. Empty allows all. The operator needs the API server, DNS, every MySQL server,
   # the trace collector, and the DNS servers, proxies and inventories that clusters and fleets reference.

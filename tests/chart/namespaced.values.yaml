@@ -7,4 +7,5 @@ metrics:
 api:
   authentication: Basic
   usersSecretName: baton-users
+  tls: { terminatedElsewhere: true }
   powerUsers: [ann, ci]

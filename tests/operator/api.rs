@@ -4,6 +4,7 @@ mod adapters;
 mod admission;
 mod admission_instances;
 mod cel;
+mod defaults;
 mod setup;
 #[path = "../support/examples.rs"]
 mod support;

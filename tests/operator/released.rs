@@ -11,8 +11,17 @@ fn chart_accepts_the_released_values() {
     for release in ["6b150e1", "0b8b100", "fe3853c", "dc66a1c"] {
         for name in ["values", "everything.values", "namespaced.values"] {
             let values = path(&format!("tests/released/{release}/{name}.yaml"));
-            let manifests = run("helm", &["template", "baton", &path("charts/baton"), "--values", &values]).unwrap();
-            assert!(manifests.contains("kind: Deployment"), "{values}");
+            let chart = path("charts/baton");
+            let render =
+                |more: &[&str]| run("helm", &[&["template", "baton", &chart, "--values", &values], more].concat());
+            let mut manifests = render(&[]);
+            // These values have passwords without TLS. They need the step of the upgrade notes, which the refusal names.
+            if name == "namespaced.values" {
+                let step = "api.tls.terminatedElsewhere=true";
+                assert!(manifests.is_err_and(|error| error.to_string().contains(step)), "{values}");
+                manifests = render(&["--set", step]);
+            }
+            assert!(manifests.unwrap().contains("kind: Deployment"), "{values}");
         }
     }
 }

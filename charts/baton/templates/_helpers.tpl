@@ -44,6 +44,11 @@
 {{- define "baton.jobsEnabled" }}{{ if or .Values.jobs.enabled (eq (toString .Values.preset) "existing") }}true{{ end }}{{ end -}}
 {{- define "baton.fleetsEnabled" }}{{ if or .Values.fleets.enabled (eq (toString .Values.preset) "existing") }}true{{ end }}{{ end -}}
 
+{{- /* "true" if the chart installs the admission policies that apply to every cluster. */ -}}
+{{- define "baton.hasPolicies" -}}
+{{- if and .Values.rbac.clusterWide (or .Values.rbac.create (include "baton.jobsEnabled" .) (include "baton.fleetsEnabled" .) (include "baton.instancesEnabled" .) (include "baton.backupsEnabled" .) (include "baton.proxyEnabled" .)) }}true{{ end -}}
+{{- end -}}
+
 {{- /* The number of waiting Jobs, or empty for none. */ -}}
 {{- define "baton.waitingJobs" -}}
 {{- if and (kindIs "invalid" .Values.jobs.waiting) (eq (toString .Values.preset) "existing") }}2{{ else }}{{ .Values.jobs.waiting | default "" }}{{ end -}}
@@ -97,6 +102,9 @@ upgrade the chart with {{ last . }}.enabled=true: helm upgrade {{ $release.Name 
 {{- end -}}
 {{- if and .tls.clientCaSecretName (not .tls.secretName) -}}
 {{- fail "api.tls.clientCaSecretName requires api.tls.secretName" -}}
+{{- end -}}
+{{- if not (or (eq .authentication "None") .tls.secretName .tls.terminatedElsewhere) -}}
+{{- fail (printf "api.authentication=%s would serve the API and its credentials in clear text; set api.tls.secretName, or api.tls.terminatedElsewhere=true if a proxy or a service mesh ends TLS" .authentication) -}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.metrics.serviceMonitor.enabled (not .Values.metrics.service.enabled) -}}
@@ -333,6 +341,9 @@ namespaceSelector:
 namespaceSelector: {}
 {{- end -}}
 {{- end -}}
+
+{{- /* An optional list in CEL. A fleet's template has no schema, so an empty key in its YAML arrives as null. */ -}}
+{{- define "baton.celList" }}({{ . }}.orValue(null) == null ? [] : {{ . }}.value()){{ end }}
 
 {{- /*
 A CEL expression: whether variables.new has `instances` that differ from those of variables.old in more than `count` and

@@ -19,10 +19,16 @@ spec:
         - port: health
     - ports:
         - port: metrics
-      {{- with .metricsFrom }}
       from:
+        {{- with .metricsFrom }}
         {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- else }}
+        # The metrics name the clusters and servers of all namespaces.
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+        {{- end }}
     {{- if ne $.Values.api.authentication "None" }}
     - ports:
         - port: api

@@ -5,10 +5,8 @@ author to have those permissions too. A reference is checked when it is new, and
 The API server allows two authorization checks in one expression and 28 in one policy. Each of the first $slots references therefore
 has a validation of its own, and any further ones need permission to get all objects of their kind.
 */ -}}
-{{- /* An optional list in CEL. A fleet's template has no schema, so an empty key in its YAML arrives as null. */ -}}
-{{- define "baton.celList" }}({{ . }}.orValue(null) == null ? [] : {{ . }}.value()){{ end }}
 {{- $slots := 12 }}
-{{- if and .Values.rbac.clusterWide (or .Values.rbac.create (include "baton.jobsEnabled" .) (include "baton.fleetsEnabled" .) (include "baton.instancesEnabled" .) (include "baton.backupsEnabled" .) (include "baton.proxyEnabled" .)) }}
+{{- if include "baton.hasPolicies" . }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -116,6 +114,7 @@ spec:
           .filter(p, p.?proxysql.hasValue() && !(p in {{ include "baton.celList" "variables.old.?routing.?proxies" }}))
           .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
         (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        [variables.export.?encryption.?secretName.orValue('')] +
         {{- range list "s3" "gcs" "azure" "encryption" }}
         variables.repositories.map(r, r.?{{ . }}.?secretName.orValue('')) +
         {{- end }}
@@ -172,6 +171,11 @@ spec:
         !variables.newSource && variables.new.?routing[?field] == variables.old.?routing[?field]) ||
         authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
       message: "the options of a Service can expose it outside the cluster, so setting them requires permission to create Services in this namespace"
+      reason: Forbidden
+    - expression: >-
+        !variables.fleet || oldObject != null ||
+        authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+      message: "a new fleet takes over the clusters of a deleted fleet with its name, so creating one requires permission to get all Secrets in this namespace"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -6,7 +6,8 @@ use std::str::FromStr;
 
 use crate::{controllers::shared::route_claims::Slot, core::model::id::ServerAddr};
 
-/// The value of `--allowed-routes`. By default every route is allowed. With a list, a route must match an entry.
+/// The value of `--allowed-routes`. With a list, a route must match an entry. Without one, the operator serves every stored
+/// route, and the chart's admission policy refuses new ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AllowedRoutes(Option<Vec<Entry>>);
 
@@ -14,7 +15,8 @@ pub struct AllowedRoutes(Option<Vec<Entry>>);
 struct Entry {
     /// A pattern for the namespace.
     namespace: String,
-    address: ServerAddr,
+    /// `None` stands for any address.
+    address: Option<ServerAddr>,
     /// A pattern for the HAProxy server, ProxySQL hostgroup, DNS name or Consul key.
     target: String,
 }
@@ -26,7 +28,7 @@ impl AllowedRoutes {
         let Some(entries) = &self.0 else { return true };
         entries.iter().any(|entry| {
             matches(&entry.namespace, namespace)
-                && address.as_ref() == Some(&entry.address)
+                && (entry.address.is_none() || address == entry.address)
                 && matches(&entry.target, &slot.target)
         })
     }
@@ -43,7 +45,8 @@ fn matches(pattern: &str, text: &str) -> bool {
 impl FromStr for AllowedRoutes {
     type Err = String;
 
-    /// Parses `NAMESPACE=HOST:PORT[/TARGET]` entries, separated by commas. `NAMESPACE=` allows nothing.
+    /// Parses `NAMESPACE=HOST:PORT[/TARGET]` entries, separated by commas. `NAMESPACE=` allows nothing, and
+    /// `NAMESPACE=*` everything.
     fn from_str(text: &str) -> Result<Self, String> {
         let mut entries = Vec::new();
         for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
@@ -54,7 +57,8 @@ impl FromStr for AllowedRoutes {
                 continue;
             }
             let (address, target) = route.split_once('/').unwrap_or((route, "*"));
-            let address = address.parse::<ServerAddr>().map_err(|error| invalid(&error.to_string()))?;
+            let address = (route != "*").then(|| address.parse::<ServerAddr>()).transpose();
+            let address = address.map_err(|error| invalid(&error.to_string()))?;
             if [namespace, target].iter().any(|pattern| pattern.is_empty() || pattern.matches('*').count() > 1) {
                 return Err(invalid("the namespace and the target must not be empty, and can each contain one *"));
             }
@@ -71,7 +75,7 @@ mod tests {
 
     #[test]
     fn only_listed_addresses_and_targets_are_allowed() {
-        let text = "b=127.0.0.1:9999/b-shop/primary, team-*=Consul.example:8500/mysql/teams/*, *=[::1]:53, c=";
+        let text = "b=127.0.0.1:9999/b-shop/primary, team-*=Consul.example:8500/mysql/teams/*, *=[::1]:53, c=, d=*";
         let allowed: AllowedRoutes = text.parse().unwrap();
         for (namespace, address, target, expected) in [
             ("b", "127.0.0.1:9999", "b-shop/primary", true),
@@ -82,6 +86,7 @@ mod tests {
             ("team-x", "consul.example:8500", "mysql/master/x", false),
             ("c", "[::1]:53", "shop.example", true),
             ("c", "[::1]:54", "shop.example", false),
+            ("d", "[::1]:54", "shop.example", true),
         ] {
             let slot = Slot { kind: Kind::HaProxy, address: address.to_owned(), target: target.to_owned() };
             assert_eq!(allowed.allows(namespace, &slot), expected, "{namespace} {address} {target}");

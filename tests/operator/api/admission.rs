@@ -29,13 +29,19 @@ struct Installation {
 
 impl Installation {
     async fn new(name: &str) -> Self {
+        Self::with(name, &[]).await
+    }
+
+    /// Also installs the templates `more`.
+    async fn with(name: &str, more: &[&str]) -> Self {
         let (root, folder) = (Path::new(env!("CARGO_MANIFEST_DIR")), Folder::new().unwrap());
         let namespace = format!("baton-{name}-{}", std::process::id());
         Kubernetes::prepare(&root.join("crds"), &namespace).await.unwrap();
         let values = format!("namespaces={{{namespace}}},jobs.enabled=true,fleets.enabled=true");
         let chart = root.join("charts/baton").to_string_lossy().into_owned();
         let templates = ["rbac", "rbac-people", "jobs", "hooks-policy", "references-policy"];
-        let templates = templates.map(|name| format!("--show-only=templates/{name}.yaml"));
+        let templates: Vec<_> =
+            templates.iter().chain(more).map(|name| format!("--show-only=templates/{name}.yaml")).collect();
         let mut args = vec!["template", &namespace, &chart, "--namespace", &namespace, "--set", &values];
         args.extend(templates.iter().map(String::as_str));
         let manifests = folder.path().join("chart.yaml").to_string_lossy().into_owned();
@@ -150,6 +156,17 @@ fn hook(kind: &str, value: Value) -> Value {
     hook
 }
 
+fn export(export: Value) -> Value {
+    let mut part = json!({});
+    part["failover"]["export"] = export;
+    part
+}
+
+/// Adds a key to a repository that has none.
+fn encrypted(repository: &Value) -> Value {
+    merged(json!({ "encryption": { "secretName": "own" } }), repository.clone())
+}
+
 /// Returns, for each spec field that references an object, the object's resource and a spec fragment that sets the
 /// field to `name`.
 fn references(name: &str) -> Vec<(&'static str, Value)> {
@@ -167,7 +184,14 @@ fn references(name: &str) -> Vec<(&'static str, Value)> {
         ("secrets", json!({ "routing": { "dns": dns } })),
         ("secrets", json!({ "routing": { "consul": { "url": "http://consul.invalid", "secretName": name } } })),
         ("secrets", json!({ "routing": { "proxies": [{ "name": "p", "proxysql": proxysql }] } })),
-        ("secrets", json!({ "failover": { "export": { "s3": { "bucket": "bucket", "secretName": name } } } })),
+        (
+            "secrets",
+            export(json!({ "s3": { "bucket": "bucket", "secretName": name }, "encryption": { "secretName": "own" } })),
+        ),
+        (
+            "secrets",
+            export(json!({ "s3": { "bucket": "bucket", "secretName": "own" }, "encryption": { "secretName": name } })),
+        ),
         ("persistentvolumeclaims", json!({ "failover": { "export": { "volumeClaimName": name } } })),
         ("secrets", hooks("http", json!({ "url": "http://hook.invalid", "secretName": name }))),
         ("secrets", hooks("sql", json!({ "statement": "DO 1", "secretName": name }))),
@@ -207,7 +231,9 @@ fn references_of_pods(name: &str) -> Vec<(&'static str, Value)> {
     all.extend(repositories.iter().map(|(resource, it)| (*resource, source(it))));
     for field in ["backup", "restore"] {
         all.extend(
-            repositories.iter().map(|(resource, it)| (*resource, merged(instances(json!({})), json!({ field: it })))),
+            repositories
+                .iter()
+                .map(|(resource, it)| (*resource, merged(instances(json!({})), json!({ field: encrypted(it) })))),
         );
     }
     all
@@ -227,7 +253,7 @@ fn destinations(host: &str) -> Vec<Value> {
         json!({ "routing": { "dns": dns } }),
         json!({ "routing": { "consul": { "url": url, "secretName": "other" } } }),
         json!({ "routing": { "proxies": [{ "name": "p", "proxysql": proxysql }] } }),
-        json!({ "failover": { "export": { "s3": at_url(&bucket) } } }),
+        export(json!({ "s3": at_url(&bucket), "unencrypted": true })),
         json!({ "hooks": [hook("http", json!({ "url": url, "secretName": "other" }))] }),
         json!({ "hooks": [hook("dns", json!({ "rfc2136": dns }))] }),
     ];
@@ -241,7 +267,7 @@ fn destinations(host: &str) -> Vec<Value> {
         json!({ "s3": bucket, "proxyUrl": format!("http://{host}") }),
     ] {
         let standby = json!({ "standby": { "role": "Standby", "repository": store } });
-        of_instances.extend([json!({ "backup": store }), json!({ "restore": store }), standby]);
+        of_instances.extend([json!({ "backup": encrypted(&store) }), json!({ "restore": store }), standby]);
     }
     let instances = json!({ "image": "i", "storage": { "size": "1Gi" } });
     let instances = json!({ "instances": instances, "tls": { "caSecretName": "other" } });
@@ -343,6 +369,10 @@ fn every_reference_in_the_crds_is_tested_against_the_policies() {
 async fn author_needs_access_to_every_referenced_object() {
     let chart = Installation::new("named").await;
     let operator = format!("system:serviceaccount:{0}:{0}", chart.namespace);
+    // Only a user who may get all Secrets can create a fleet. Other users can change it.
+    let first = fleet(seeds(), template("own", json!({})));
+    chart.refuses("limited", FLEET, &first, "creating one requires permission to get all Secrets").await;
+    chart.send("owner", FLEET, &first, false).await.unwrap();
     for ((resource, other), (_, own)) in references("other").into_iter().zip(references("own")) {
         let message = format!("Baton would use {resource}/other on your behalf");
         let objects =
@@ -434,4 +464,76 @@ async fn the_largest_list_of_hooks_is_checked_within_the_cost_limit() {
     chart.accepts("limited", CLUSTER, &spec(&|_| "own".to_owned())).await;
     let last_is_foreign = spec(&|number| if number == 2047 { "other" } else { "own" }.to_owned());
     chart.refuses("limited", CLUSTER, &last_is_foreign, "secrets/other").await;
+}
+
+/// Returns a spec fragment with each kind of external route.
+fn routes() -> Value {
+    let proxysql =
+        json!({ "address": "proxy.invalid:6032", "secretName": "own", "writerHostgroup": 1, "readerHostgroup": 2 });
+    let proxies =
+        json!([{ "name": "a", "haproxy": { "address": "proxy.invalid:9999" } }, { "name": "b", "proxysql": proxysql }]);
+    let dns = json!({ "server": "ns.invalid:53", "zone": "example", "tsigSecretName": "own" });
+    let consul = json!({ "url": "http://consul.invalid", "secretName": "own" });
+    json!({ "domain": "a.example", "otherDomains": ["b.example"], "routing": { "dns": dns, "consul": consul, "proxies": proxies } })
+}
+
+#[tokio::test]
+async fn without_allowed_routes_only_the_stored_routes_are_accepted() {
+    const REFUSAL: &str = "needs the chart value allowedRoutes";
+    let chart = Installation::with("routes", &["routes-policy"]).await;
+    let of_kind = |kind, part| if kind == FLEET { fleet(seeds(), template("own", part)) } else { cluster("own", part) };
+    let is_refused = async |expected: bool| {
+        let result = chart
+            .try_apply("owner", CLUSTER, &of_kind(CLUSTER, merged(routes(), json!({ "domain": "c.example" }))))
+            .await;
+        Ok(if expected { result.is_err_and(|error| error.contains(REFUSAL)) } else { result.is_ok() })
+    };
+    let wait = async |expected| {
+        eventually("the policy changes", Duration::from_secs(120), async || is_refused(expected).await).await.unwrap()
+    };
+    wait(true).await;
+    for kind in [CLUSTER, FLEET] {
+        for (field, route) in routes()["routing"].as_object().unwrap() {
+            let one = json!({ "domain": "a.example", "routing": { field: route } });
+            chart.refuses("owner", kind, &of_kind(kind, one), REFUSAL).await;
+        }
+        chart.accepts("owner", kind, &of_kind(kind, json!({ "routing": { "primaryService": "shop" } }))).await;
+    }
+    for empty in [json!(null), json!({ "proxies": null })] {
+        chart.accepts("owner", FLEET, &of_kind(FLEET, json!({ "routing": empty, "otherDomains": null }))).await;
+    }
+
+    // An earlier release had no such policy.
+    run("kubectl", &["delete", "validatingadmissionpolicybinding", &format!("{}-routes", chart.namespace)]).unwrap();
+    wait(false).await;
+    for kind in [CLUSTER, FLEET] {
+        chart.send("owner", kind, &of_kind(kind, routes()), false).await.unwrap();
+    }
+    run("kubectl", &["apply", "-f", &chart.manifests]).unwrap();
+    wait(true).await;
+
+    let routing = |change: Value| json!({ "routing": change });
+    let haproxy = |fields: Value| routing(json!({ "proxies": [{ "name": "renamed", "haproxy": fields }] }));
+    let proxysql = merged(routes()["routing"]["proxies"][1].clone(), json!({ "proxysql": { "readerHostgroup": 3 } }));
+    for (change, is_new) in [
+        (json!({ "paused": true, "otherDomains": [] }), false),
+        (routing(json!({ "dns": { "ttl": "9s" }, "consul": { "secretName": "other" } })), false),
+        (haproxy(json!({ "address": "proxy.invalid:9999" })), false),
+        (haproxy(json!({ "address": "proxy.invalid:9999", "server": "theirs/primary" })), true),
+        (haproxy(json!({ "address": "other.invalid:9999" })), true),
+        (routing(json!({ "proxies": [proxysql] })), true),
+        (json!({ "otherDomains": ["b.example", "theirs.example"] }), true),
+        (routing(json!({ "dns": { "name": "theirs.example" } })), true),
+        (routing(json!({ "consul": { "key": "mysql/master/theirs" } })), true),
+        (routing(json!({ "consul": { "datacenters": ["west"] } })), true),
+    ] {
+        for kind in [CLUSTER, FLEET] {
+            let changed = of_kind(kind, merged(routes(), change.clone()));
+            if is_new {
+                chart.refuses("owner", kind, &changed, REFUSAL).await;
+            } else {
+                chart.accepts("owner", kind, &changed).await;
+            }
+        }
+    }
 }

@@ -206,6 +206,7 @@ async fn generated_account_is_protected_like_a_named_one() {
 async fn instances_in_a_fleet_template_are_checked() {
     let chart = Release::new("template").await;
     let shops = |fields: Value| fleet("db-1.invalid", instances(fields));
+    chart.create(FLEET, &fleet("first.invalid", json!({})));
     chart.accepts("reader", FLEET, &fleet("db-1.invalid", json!({ "instances": null })));
     chart.refuses("owner", FLEET, &shops(json!({})), "secrets/*");
     chart.create(FLEET, &shops(json!({})));
@@ -252,7 +253,7 @@ async fn disabled_features_are_refused_but_existing_objects_can_be_stopped_and_d
 #[tokio::test]
 async fn repository_needs_permission_for_pods_and_for_everything_that_it_names() {
     let release = Release::new("backups").await;
-    let s3 = |secret: &str| json!({ "s3": { "bucket": "backups", "secretName": secret } });
+    let s3 = |secret: &str| json!({ "s3": { "bucket": "backups", "secretName": secret }, "encryption": { "secretName": "own" } });
     let backup = |repository: Value| with(instances(json!({})), json!({ "backup": repository }));
     release.refuses("owner", CLUSTER, &with(instances(json!({})), json!({ "restore": s3("other") })), "secrets/other");
     release.create(CLUSTER, &instances(json!({})));
