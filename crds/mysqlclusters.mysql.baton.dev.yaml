@@ -168,13 +168,13 @@ spec:
                     type: boolean
                   encryption:
                     description: |-
-                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
-                      the replication account. Default: none.
+                      Key of the data in the repository. A backup holds all data and the password of the replication account, so
+                      spec.backup with a bucket needs either this or unencrypted.
                     properties:
                       secretName:
                         description: |-
                           Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
-                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -424,6 +424,11 @@ spec:
                         must consist of lower-case letters, digits, dashes and dots, with a letter or
                         digit at each end
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  unencrypted:
+                    description: |-
+                      If true, backups and binary logs are stored without encryption. A bucket needs either this or encryption.
+                      Default: false.
+                    type: boolean
                   volume:
                     description: >-
                       PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
@@ -466,6 +471,11 @@ spec:
                     has(self.azure.secretName)
                 - message: backUpNearLimit needs restoreTimeLimit
                   rule: "!has(self.backUpNearLimit) || !self.backUpNearLimit || has(self.restoreTimeLimit)"
+                - message: "encryption and unencrypted: true contradict each other; remove one"
+                  rule: "!has(self.encryption) || !has(self.unencrypted) || !self.unencrypted"
+                - message: "backups would reach the bucket in clear text; add one line to spec.backup: `encryption: {secretName: NAME}` for an age key, or `unencrypted: true`. Earlier backups without encryption can be restored with either"
+                  optionalOldSelf: true
+                  rule: "!(!has(self.volume) && !has(self.encryption) && !(has(self.unencrypted) && self.unencrypted)) || oldSelf.hasValue() && !has(oldSelf.value().volume) && !has(oldSelf.value().encryption) && !(has(oldSelf.value().unencrypted) && oldSelf.value().unencrypted)"
               clusterName:
                 description: |-
                   Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
@@ -728,6 +738,25 @@ spec:
                       with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
                       status.quarantined lists commands to save them. An instance then exports them to its own volume.
                     properties:
+                      encryption:
+                        description: "Key that encrypts the exported binary log. Default: that of spec.backup, if it has one."
+                        properties:
+                          secretName:
+                            description: |-
+                              Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
+                              first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        required:
+                        - secretName
+                        type: object
                       s3:
                         description: >-
                           Bucket to export to, on AWS S3 or compatible storage such as MinIO, Ceph or
@@ -743,9 +772,7 @@ spec:
                               rule: >-
                                 self.matches('^(s3://)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/?$')
                           endpoint:
-                            description: |-
-                              URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
-                              unencrypted. Default: AWS.
+                            description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
                             maxLength: 300
                             minLength: 1
                             type: string
@@ -786,6 +813,11 @@ spec:
                         - bucket
                         - secretName
                         type: object
+                      unencrypted:
+                        description: |-
+                          If true, the export is not encrypted, even if spec.backup has a key. A bucket needs either this or a key.
+                          Default: false.
+                        type: boolean
                       volumeClaimName:
                         description: |-
                           Name of a PersistentVolumeClaim in this namespace to export to. The export Job writes as user and group 65532,
@@ -802,6 +834,8 @@ spec:
                     x-kubernetes-validations:
                     - message: failover.export must have exactly one of volumeClaimName and s3
                       rule: has(self.volumeClaimName) != has(self.s3)
+                    - message: "encryption and unencrypted: true contradict each other; remove one"
+                      rule: "!has(self.encryption) || !has(self.unencrypted) || !self.unencrypted"
                   intermediate:
                     description: |-
                       Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic: Baton
@@ -2067,13 +2101,13 @@ spec:
                     type: object
                   encryption:
                     description: |-
-                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
-                      the replication account. Default: none.
+                      Key of the data in the repository. A backup holds all data and the password of the replication account, so
+                      spec.backup with a bucket needs either this or unencrypted.
                     properties:
                       secretName:
                         description: |-
                           Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
-                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -2957,13 +2991,13 @@ spec:
                         type: object
                       encryption:
                         description: |-
-                          Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
-                          the replication account. Default: none.
+                          Key of the data in the repository. A backup holds all data and the password of the replication account, so
+                          spec.backup with a bucket needs either this or unencrypted.
                         properties:
                           secretName:
                             description: |-
                               Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
-                              first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                              first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -3316,6 +3350,9 @@ spec:
                 routing.primaryServiceOptions requires routing.primaryService, and
                 routing.replicaServiceOptions requires routing.replicaService
               rule: "!has(self.routing) || has(self.instances) && !has(self.servers) && !has(self.podSelector) || (has(self.routing.primaryService) || !has(self.routing.primaryServiceOptions)) && (has(self.routing.replicaService) || !has(self.routing.replicaServiceOptions))"
+            - message: "exports would reach the bucket in clear text; add one line to spec.failover.export: `encryption: {secretName: NAME}` for an age key, or `unencrypted: true`"
+              optionalOldSelf: true
+              rule: "!(has(self.failover.export) && has(self.failover.export.s3) && !has(self.failover.export.encryption) && !(has(self.failover.export.unencrypted) && self.failover.export.unencrypted) && !(has(self.backup) && has(self.backup.encryption))) || oldSelf.hasValue() && has(oldSelf.value().failover.export) && has(oldSelf.value().failover.export.s3) && !has(oldSelf.value().failover.export.encryption) && !(has(oldSelf.value().failover.export.unencrypted) && oldSelf.value().failover.export.unencrypted) && !(has(oldSelf.value().backup) && has(oldSelf.value().backup.encryption))"
             - message: >-
                 backup.image is required without instances; set it to a MySQL image with the
                 version of the servers

@@ -29,6 +29,12 @@ spec:
         - port: health
     - ports:
         - port: metrics
+      from:
+        # The metrics name the clusters and servers of all namespaces.
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
 ---
 # Only the operator connects to waiting Jobs.
 apiVersion: networking.k8s.io/v1
@@ -836,13 +842,13 @@ spec:
                     type: boolean
                   encryption:
                     description: |-
-                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
-                      the replication account. Default: none.
+                      Key of the data in the repository. A backup holds all data and the password of the replication account, so
+                      spec.backup with a bucket needs either this or unencrypted.
                     properties:
                       secretName:
                         description: |-
                           Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
-                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -1092,6 +1098,11 @@ spec:
                         must consist of lower-case letters, digits, dashes and dots, with a letter or
                         digit at each end
                       rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  unencrypted:
+                    description: |-
+                      If true, backups and binary logs are stored without encryption. A bucket needs either this or encryption.
+                      Default: false.
+                    type: boolean
                   volume:
                     description: >-
                       PersistentVolumeClaim in this namespace. It is deleted with the namespace, so
@@ -1134,6 +1145,11 @@ spec:
                     has(self.azure.secretName)
                 - message: backUpNearLimit needs restoreTimeLimit
                   rule: "!has(self.backUpNearLimit) || !self.backUpNearLimit || has(self.restoreTimeLimit)"
+                - message: "encryption and unencrypted: true contradict each other; remove one"
+                  rule: "!has(self.encryption) || !has(self.unencrypted) || !self.unencrypted"
+                - message: "backups would reach the bucket in clear text; add one line to spec.backup: `encryption: {secretName: NAME}` for an age key, or `unencrypted: true`. Earlier backups without encryption can be restored with either"
+                  optionalOldSelf: true
+                  rule: "!(!has(self.volume) && !has(self.encryption) && !(has(self.unencrypted) && self.unencrypted)) || oldSelf.hasValue() && !has(oldSelf.value().volume) && !has(oldSelf.value().encryption) && !(has(oldSelf.value().unencrypted) && oldSelf.value().unencrypted)"
               clusterName:
                 description: |-
                   Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
@@ -1396,6 +1412,25 @@ spec:
                       with a JSON manifest. Set either volumeClaimName or s3. If unset, the transactions stay only on that server, and
                       status.quarantined lists commands to save them. An instance then exports them to its own volume.
                     properties:
+                      encryption:
+                        description: "Key that encrypts the exported binary log. Default: that of spec.backup, if it has one."
+                        properties:
+                          secretName:
+                            description: |-
+                              Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
+                              first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must consist of lower-case letters, digits, dashes and dots, with a letter or
+                                digit at each end
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        required:
+                        - secretName
+                        type: object
                       s3:
                         description: >-
                           Bucket to export to, on AWS S3 or compatible storage such as MinIO, Ceph or
@@ -1411,9 +1446,7 @@ spec:
                               rule: >-
                                 self.matches('^(s3://)?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/?$')
                           endpoint:
-                            description: |-
-                              URL of the S3 service without a path, for example `https://minio:9000`. With http, the transactions are sent
-                              unencrypted. Default: AWS.
+                            description: "URL of the S3 service without a path, for example `https://minio:9000`. Default: AWS."
                             maxLength: 300
                             minLength: 1
                             type: string
@@ -1454,6 +1487,11 @@ spec:
                         - bucket
                         - secretName
                         type: object
+                      unencrypted:
+                        description: |-
+                          If true, the export is not encrypted, even if spec.backup has a key. A bucket needs either this or a key.
+                          Default: false.
+                        type: boolean
                       volumeClaimName:
                         description: |-
                           Name of a PersistentVolumeClaim in this namespace to export to. The export Job writes as user and group 65532,
@@ -1470,6 +1508,8 @@ spec:
                     x-kubernetes-validations:
                     - message: failover.export must have exactly one of volumeClaimName and s3
                       rule: has(self.volumeClaimName) != has(self.s3)
+                    - message: "encryption and unencrypted: true contradict each other; remove one"
+                      rule: "!has(self.encryption) || !has(self.unencrypted) || !self.unencrypted"
                   intermediate:
                     description: |-
                       Handling of a failed intermediate primary, which is a replica that has replicas of its own. Automatic: Baton
@@ -2735,13 +2775,13 @@ spec:
                     type: object
                   encryption:
                     description: |-
-                      Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
-                      the replication account. Default: none.
+                      Key of the data in the repository. A backup holds all data and the password of the replication account, so
+                      spec.backup with a bucket needs either this or unencrypted.
                     properties:
                       secretName:
                         description: |-
                           Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
-                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                          first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -3625,13 +3665,13 @@ spec:
                         type: object
                       encryption:
                         description: |-
-                          Encryption of the data in the repository. Strongly advised, because a backup holds all data and the password of
-                          the replication account. Default: none.
+                          Key of the data in the repository. A backup holds all data and the password of the replication account, so
+                          spec.backup with a bucket needs either this or unencrypted.
                         properties:
                           secretName:
                             description: |-
                               Name of a Secret in this namespace whose key identity holds the output of age-keygen. With several keys, the
-                              first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, no backup can be restored.
+                              first encrypts and all decrypt. Keep a copy outside Kubernetes: without it, the data cannot be read.
                             maxLength: 253
                             minLength: 1
                             pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -3984,6 +4024,9 @@ spec:
                 routing.primaryServiceOptions requires routing.primaryService, and
                 routing.replicaServiceOptions requires routing.replicaService
               rule: "!has(self.routing) || has(self.instances) && !has(self.servers) && !has(self.podSelector) || (has(self.routing.primaryService) || !has(self.routing.primaryServiceOptions)) && (has(self.routing.replicaService) || !has(self.routing.replicaServiceOptions))"
+            - message: "exports would reach the bucket in clear text; add one line to spec.failover.export: `encryption: {secretName: NAME}` for an age key, or `unencrypted: true`"
+              optionalOldSelf: true
+              rule: "!(has(self.failover.export) && has(self.failover.export.s3) && !has(self.failover.export.encryption) && !(has(self.failover.export.unencrypted) && self.failover.export.unencrypted) && !(has(self.backup) && has(self.backup.encryption))) || oldSelf.hasValue() && has(oldSelf.value().failover.export) && has(oldSelf.value().failover.export.s3) && !has(oldSelf.value().failover.export.encryption) && !(has(oldSelf.value().failover.export.unencrypted) && oldSelf.value().failover.export.unencrypted) && !(has(oldSelf.value().backup) && has(oldSelf.value().backup.encryption))"
             - message: >-
                 backup.image is required without instances; set it to a MySQL image with the
                 version of the servers
@@ -8337,6 +8380,7 @@ spec:
           .filter(p, p.?proxysql.hasValue() && !(p in (variables.old.?routing.?proxies.orValue(null) == null ? [] : variables.old.?routing.?proxies.value())))
           .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
         (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        [variables.export.?encryption.?secretName.orValue('')] +
         variables.repositories.map(r, r.?s3.?secretName.orValue('')) +
         variables.repositories.map(r, r.?gcs.?secretName.orValue('')) +
         variables.repositories.map(r, r.?azure.?secretName.orValue('')) +
@@ -8496,6 +8540,57 @@ spec:
         authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
       message: "the options of a Service can expose it outside the cluster, so setting them requires permission to create Services in this namespace"
       reason: Forbidden
+    - expression: >-
+        !variables.fleet || oldObject != null ||
+        authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+      message: "a new fleet takes over the clusters of a deleted fleet with its name, so creating one requires permission to get all Secrets in this namespace"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: baton-routes
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    namespaceSelector: {}
+    resourceRules:
+      - apiGroups: [mysql.baton.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [mysqlclusters, mysqlfleets]
+  variables:
+    # The routes of the new and of the old object, each as a list of the fields that select it.
+    - name: routes
+      expression: >-
+        [dyn(object), dyn(oldObject)]
+        .map(o, o == null ? dyn({}) : request.resource.resource == 'mysqlfleets' ? o.spec.template : o.spec)
+        .map(spec,
+          (spec.?routing.?proxies.orValue(null) == null ? [] : spec.?routing.?proxies.value()).map(p, p.?haproxy.orValue(null) != null,
+            dyn([dyn('haproxy'), p.haproxy.?address.orValue(''), p.haproxy.?server.orValue('')])) +
+          (spec.?routing.?proxies.orValue(null) == null ? [] : spec.?routing.?proxies.value()).map(p, p.?proxysql.?writerHostgroup.orValue(null) != null,
+            dyn([dyn('proxysql'), p.proxysql.?address.orValue(''), p.proxysql.writerHostgroup])) +
+          (spec.?routing.?proxies.orValue(null) == null ? [] : spec.?routing.?proxies.value()).map(p, p.?proxysql.?readerHostgroup.orValue(null) != null,
+            dyn([dyn('proxysql'), p.proxysql.?address.orValue(''), p.proxysql.readerHostgroup])) +
+          (spec.?routing.?dns.orValue(null) == null ? [] :
+            ([spec.routing.dns.?name.orValue(spec.?domain.orValue(spec.?queries.?domain.orValue('')))] +
+              (spec.?otherDomains.orValue(null) == null ? [] : spec.?otherDomains.value()))
+            .map(name, dyn([dyn('dns'), spec.routing.dns.?server.orValue(''), spec.routing.dns.?zone.orValue(''), name]))) +
+          (spec.?routing.?consul.orValue(null) == null ? [] :
+            (size((spec.routing.consul.?datacenters.orValue(null) == null ? [] : spec.routing.consul.?datacenters.value())) == 0 ? dyn(['']) : spec.routing.consul.datacenters)
+            .map(place, dyn([dyn('consul'), spec.routing.consul.?url.orValue(''), spec.routing.consul.?key.orValue(''), place]))))
+  validations:
+    - expression: variables.routes[0].all(route, route in variables.routes[1])
+      message: >-
+        a new or changed DNS name, proxy or Consul key in spec.routing needs the chart value allowedRoutes; ask the administrator
+        of Baton to list it there with all routes that are already in use, or to allow any with allowedRoutes: {"*": ["*"]}
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -8591,6 +8686,20 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 spec:
   policyName: baton-references
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: baton-routes
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  policyName: baton-routes
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1

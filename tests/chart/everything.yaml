@@ -1378,6 +1378,7 @@ spec:
           .filter(p, p.?proxysql.hasValue() && !(p in (variables.old.?routing.?proxies.orValue(null) == null ? [] : variables.old.?routing.?proxies.value())))
           .map(p, p.proxysql.?secretName.orValue(variables.unnamed)) +
         (variables.export.?s3.hasValue() ? [variables.export.s3.?secretName.orValue(variables.unnamed)] : []) +
+        [variables.export.?encryption.?secretName.orValue('')] +
         variables.repositories.map(r, r.?s3.?secretName.orValue('')) +
         variables.repositories.map(r, r.?gcs.?secretName.orValue('')) +
         variables.repositories.map(r, r.?azure.?secretName.orValue('')) +
@@ -1537,6 +1538,57 @@ spec:
         authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
       message: "the options of a Service can expose it outside the cluster, so setting them requires permission to create Services in this namespace"
       reason: Forbidden
+    - expression: >-
+        !variables.fleet || oldObject != null ||
+        authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+      message: "a new fleet takes over the clusters of a deleted fleet with its name, so creating one requires permission to get all Secrets in this namespace"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: baton-routes
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    namespaceSelector: {}
+    resourceRules:
+      - apiGroups: [mysql.baton.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [mysqlclusters, mysqlfleets]
+  variables:
+    # The routes of the new and of the old object, each as a list of the fields that select it.
+    - name: routes
+      expression: >-
+        [dyn(object), dyn(oldObject)]
+        .map(o, o == null ? dyn({}) : request.resource.resource == 'mysqlfleets' ? o.spec.template : o.spec)
+        .map(spec,
+          (spec.?routing.?proxies.orValue(null) == null ? [] : spec.?routing.?proxies.value()).map(p, p.?haproxy.orValue(null) != null,
+            dyn([dyn('haproxy'), p.haproxy.?address.orValue(''), p.haproxy.?server.orValue('')])) +
+          (spec.?routing.?proxies.orValue(null) == null ? [] : spec.?routing.?proxies.value()).map(p, p.?proxysql.?writerHostgroup.orValue(null) != null,
+            dyn([dyn('proxysql'), p.proxysql.?address.orValue(''), p.proxysql.writerHostgroup])) +
+          (spec.?routing.?proxies.orValue(null) == null ? [] : spec.?routing.?proxies.value()).map(p, p.?proxysql.?readerHostgroup.orValue(null) != null,
+            dyn([dyn('proxysql'), p.proxysql.?address.orValue(''), p.proxysql.readerHostgroup])) +
+          (spec.?routing.?dns.orValue(null) == null ? [] :
+            ([spec.routing.dns.?name.orValue(spec.?domain.orValue(spec.?queries.?domain.orValue('')))] +
+              (spec.?otherDomains.orValue(null) == null ? [] : spec.?otherDomains.value()))
+            .map(name, dyn([dyn('dns'), spec.routing.dns.?server.orValue(''), spec.routing.dns.?zone.orValue(''), name]))) +
+          (spec.?routing.?consul.orValue(null) == null ? [] :
+            (size((spec.routing.consul.?datacenters.orValue(null) == null ? [] : spec.routing.consul.?datacenters.value())) == 0 ? dyn(['']) : spec.routing.consul.datacenters)
+            .map(place, dyn([dyn('consul'), spec.routing.consul.?url.orValue(''), spec.routing.consul.?key.orValue(''), place]))))
+  validations:
+    - expression: variables.routes[0].all(route, route in variables.routes[1])
+      message: >-
+        a new or changed DNS name, proxy or Consul key in spec.routing needs the chart value allowedRoutes; ask the administrator
+        of Baton to list it there with all routes that are already in use, or to allow any with allowedRoutes: {"*": ["*"]}
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -1639,6 +1691,20 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 spec:
   policyName: baton-references
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: baton-routes
+  labels:
+    app.kubernetes.io/name: baton
+    app.kubernetes.io/instance: baton
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  policyName: baton-routes
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1

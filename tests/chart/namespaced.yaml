@@ -22,6 +22,12 @@ spec:
         - port: health
     - ports:
         - port: metrics
+      from:
+        # The metrics name the clusters and servers of all namespaces.
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
     - ports:
         - port: api
 ---
