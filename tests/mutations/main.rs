@@ -26,6 +26,8 @@ mod pause;
 #[path = "../../crates/baton-core/tests/failover/protection.rs"]
 mod protection;
 mod relay_logs;
+#[path = "../../crates/baton-core/tests/failover/rewind.rs"]
+mod rewind;
 mod routing;
 mod server_checks;
 #[path = "../mysql/setup.rs"]
@@ -219,7 +221,7 @@ fn disabling_any_safety_rule_is_detected() {
     for rule in Rule::ALL.iter().copied().filter(|rule| wanted.as_deref().is_none_or(|name| name == rule.name())) {
         let (name, began) = (rule.name(), Instant::now());
         let covered = COVERED.iter().find(|(covered, _)| *covered == rule).map(|(_, why)| *why);
-        let case = CASES.iter().chain(protection::CASES).find(|(of, ..)| *of == rule);
+        let case = CASES.iter().chain(protection::CASES).chain(rewind::CASES).find(|(of, ..)| *of == rule);
         let case = case.filter(|(_, _, holds)| detects(rule, *holds)).map(|(_, name, _)| format!("`{name}`"));
         let detected_by = case.or_else(|| {
             let caught = search(rule, covered.map_or(most, |_| most / 10));

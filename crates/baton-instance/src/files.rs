@@ -52,6 +52,16 @@ impl Volume<'_> {
         self.0.join("primary.ibtmp")
     }
 
+    /// Returns InnoDB's temporary tablespace, unless the user has renamed it.
+    pub(super) fn temporary_tablespace(self) -> PathBuf {
+        self.data().join("ibtmp1")
+    }
+
+    /// Returns the file that a `mysqld` on the data directory keeps locked.
+    pub(super) fn server_lock(self) -> PathBuf {
+        self.0.join("mysqld.lock")
+    }
+
     /// Returns the directory of exported transactions.
     pub(super) fn exports(self) -> PathBuf {
         self.0.join("exports")

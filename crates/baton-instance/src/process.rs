@@ -1,7 +1,7 @@
 //! A `mysqld` child process, whose log is copied to the container's standard error.
 
 use std::{
-    fs,
+    fs::{self, File},
     io::{self, BufRead, BufReader, PipeReader, Read, Write},
     os::unix::process::ExitStatusExt,
     path::Path,
@@ -13,14 +13,20 @@ use std::{
 
 use baton_core::instances::cause::Problem;
 use baton_mysql::local::{Login, Sql};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::{
+    fs::{FlockOperation, fcntl_lock},
+    process::{Pid, Signal, kill_process},
+};
 use tokio::{
     process::{Child, Command},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{files, server_log::Errors};
+use super::{
+    files::{self, Volume},
+    server_log::Errors,
+};
 
 /// Longest piece of a log line that is held in memory, in bytes.
 const LINE_MAX: u64 = 16 * 1024;
@@ -34,6 +40,8 @@ const START_IDLE: Duration = Duration::from_secs(600);
 const SHUTDOWN_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Interval between attempts to connect to a starting server.
 const POLL: Duration = Duration::from_millis(50);
+/// Time to wait for a killed server to release its [`lock`].
+const RELEASE: Duration = Duration::from_secs(5);
 /// Errors with which a server refuses an account: host not allowed, access denied, and plugin not loaded.
 const REFUSED: [u16; 3] = [1130, 1045, 1524];
 
@@ -114,6 +122,33 @@ pub(super) fn command(program: &Path, option_file: &Path) -> Command {
     // In its own process group, the server cannot get a SIGTERM that was meant for the manager (M1).
     command.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
     command
+}
+
+/// Takes the `flock` that excludes a second server from the data directory. After a forced deletion of a pod, its server can
+/// still be running. The caller must make the file the standard input of its `mysqld`, which then holds the lock until it exits.
+///
+/// InnoDB's own POSIX locks do not suffice, because a clone makes its donor lose those on all files that it copies (M16). The
+/// one on the temporary tablespace stays, and shows a server that was started by hand or by an earlier release.
+///
+/// # Errors
+/// [`io::ErrorKind::WouldBlock`] if another process holds the lock.
+pub(super) async fn lock(volume: Volume<'_>) -> io::Result<File> {
+    let deadline = Instant::now() + RELEASE;
+    loop {
+        let (path, tablespace) = (volume.server_lock(), volume.temporary_tablespace());
+        let attempt = move || {
+            let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+            file.try_lock()?;
+            if tablespace.try_exists()? {
+                fcntl_lock(File::options().write(true).open(tablespace)?, FlockOperation::NonBlockingLockExclusive)?;
+            }
+            Ok(file)
+        };
+        match files::blocking(attempt).await {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock && Instant::now() < deadline => sleep(POLL).await,
+            result => return result,
+        }
+    }
 }
 
 impl Mysqld {

@@ -2,12 +2,13 @@
 //! `baton_core::instances::rewind` allows that.
 
 mod cut;
+mod databases;
 pub(super) mod mark;
 
 use std::{
     fs::{self, File},
     io::{self, BufReader},
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::Duration,
 };
 
@@ -16,7 +17,6 @@ use baton_core::instances::{
     rewind::{Crash, Cut, LastLog, Marked, Replacement, Request, Verdict},
 };
 use baton_mysql::{binlog::last_log, dialect::instance::server::WAITING_COMMITS, local::within};
-use rustix::fs::{FlockOperation, fcntl_lock};
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout},
@@ -26,7 +26,7 @@ use super::{
     accounts,
     files::{self, Volume},
     manager::Manager,
-    options,
+    options, process,
     status::Role,
 };
 
@@ -113,40 +113,18 @@ async fn rewind(
         return Err("spec.instances.config names a path in the data directory".to_owned());
     }
     // After a forced deletion of its pod, the old `mysqld` can still be running on this volume.
-    let unchanged =
-        find_open_log(manager).await.is_ok_and(|found| found == Some((order.1.replaced.clone(), path.clone())));
-    let root = manager.settings.volume.clone();
-    if !unchanged || files::blocking(move || require_unused(Volume(&root))).await.is_err() {
-        return Err("another process uses its data directory".to_owned());
+    let lock = process::lock(manager.settings.volume()).await.map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => "another process uses its data directory".to_owned(),
+        _ => format!("its data directory cannot be locked: {error}"),
+    })?;
+    if !find_open_log(manager).await.is_ok_and(|found| found == Some((order.1.replaced.clone(), path.clone()))) {
+        return Err("another process has used its data directory".to_owned());
     }
-    let data = manager.settings.volume().data();
-    if let Some(file) = files::blocking(move || find_csv_table(&data)).await.map_err(|error| error.to_string())? {
-        return Err(format!("{} is a CSV table, whose last changes may not be in the binary log", file.display()));
-    }
-    Box::pin(cut::run(manager, order, (path, log), planned)).await
-}
-
-/// Returns the file of a CSV table other than the query logs. MySQL changes it before it logs the change.
-fn find_csv_table(data: &Path) -> io::Result<Option<PathBuf>> {
-    for database in fs::read_dir(data)? {
-        let database = database?;
-        if database.file_name() == "mysql" || !database.file_type()?.is_dir() {
-            continue;
-        }
-        for file in fs::read_dir(database.path())? {
-            let path = file?.path();
-            if path.extension().is_some_and(|extension| extension == "CSV") {
-                return Ok(Some(path));
-            }
-        }
-    }
-    Ok(None)
-}
-
-/// Fails if a `mysqld` holds its lock on the data dictionary.
-fn require_unused(volume: Volume<'_>) -> io::Result<()> {
-    let file = File::options().write(true).open(volume.data().join("mysql.ibd"))?;
-    Ok(fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)?)
+    let (data, file) = (manager.settings.volume().data(), path.clone());
+    let listed = files::blocking(move || Ok((databases::modified_us(&file)?, databases::list(&data)?))).await;
+    let (written_us, databases) = listed.map_err(|error| format!("its databases cannot be listed: {error}"))?;
+    planned.check_files(written_us, &databases)?;
+    Box::pin(cut::run(manager, order, (path, log), planned, &lock)).await
 }
 
 /// Handles the operator's request. One for another crash is ignored.

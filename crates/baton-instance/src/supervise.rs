@@ -1,6 +1,6 @@
 //! Starts the server, always fenced, and starts it again when it exits.
 
-use std::{collections::VecDeque, convert::Infallible, future::pending, io, time::Duration};
+use std::{collections::VecDeque, convert::Infallible, future::pending, io, process::Stdio, time::Duration};
 
 use baton_core::instances::{
     cause::{Cause, Problem},
@@ -83,6 +83,7 @@ pub(super) async fn run(manager: &Manager, server: &mut Option<Mysqld>) -> Infal
 /// Writes the files of the server, and starts its process.
 async fn spawn(manager: &Manager) -> Result<Mysqld, Problem> {
     let (settings, root) = (&manager.settings, manager.settings.volume.clone());
+    let lock = lock(settings.volume()).await?;
     let inherited = files::blocking(move || files::read_json(&Volume(&root).inherited()));
     let inherited = inherited.await.map_err(files::problem)?.unwrap_or_default();
     let (mut live, config) = (manager.live_options.lock().await, manager.effective_config());
@@ -98,7 +99,24 @@ async fn spawn(manager: &Manager) -> Result<Mysqld, Problem> {
     let in_doubt = files::blocking(move || power::begin(Volume(&root))).await.map_err(files::problem)?;
     manager.update(|state| state.marked = true);
     let file = options::server(settings, &power::options(&live, in_doubt));
-    Mysqld::spawn(settings.image.command(options::SERVER_FILE, &file)?).map_err(files::problem)
+    let mut command = settings.image.command(options::SERVER_FILE, &file)?;
+    command.stdin(lock);
+    Mysqld::spawn(command).map_err(files::problem)
+}
+
+/// Returns the server's standard input. A volume that supports no lock, or has no room for its file, does not prevent the start.
+async fn lock(volume: Volume<'_>) -> Result<Stdio, Problem> {
+    match process::lock(volume).await {
+        Ok(file) => Ok(file.into()),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+            let message = "another mysqld still runs on this volume, probably in a pod that was deleted by force; end it on its node";
+            Err(Problem::new(Cause::StartFailed, message))
+        }
+        Err(error) => {
+            tracing::warn!(%error, "failed to lock the volume; starting mysqld with only its own locks");
+            Ok(Stdio::null())
+        }
+    }
 }
 
 /// Creates the directories and files that a server with these options needs. It will run `statements` at its start.

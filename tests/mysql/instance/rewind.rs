@@ -5,6 +5,7 @@ use std::{fs, time::Duration};
 
 use baton::{
     core::instances::{
+        cause::Cause,
         protocol::{BOOTSTRAP, Phase, REPAIR, REWIND, Repair, Report},
         rewind::{Marked, Replacement, Request, Verdict},
     },
@@ -30,7 +31,11 @@ use super::{
 on_series! {
     unconfirmed_rows_are_cut: Mysql80 Mysql84 Mysql97;
     anything_else_is_kept: Mysql80 Mysql84 Mysql97;
+    statement_that_changes_no_data_is_cut: Mysql80 Mysql84 Mysql97;
+    change_behind_a_pending_rotation_prevents_the_cut: Mysql80 Mysql84 Mysql97;
+    running_donor_is_neither_cut_nor_started_again: Mysql80 Mysql84 Mysql97;
     committed_transaction_fails_the_check: Mysql80 Mysql84 Mysql97;
+    last_commit_fails_the_check_or_is_rolled_back_and_exported: Mysql80 Mysql84 Mysql97;
     commit_by_a_killed_recovery_fails_the_check: Mysql80 Mysql84 Mysql97;
     start_by_hand_voids_the_mark: Mysql80 Mysql84 Mysql97;
     killed_manager_leaves_equal_data_or_none: Mysql80 Mysql84 Mysql97;
@@ -87,6 +92,14 @@ impl Primary {
         self.round += 1;
     }
 
+    /// Starts a statement that cannot end, and waits until a session runs it.
+    async fn begin(&mut self, text: &'static str) {
+        let mut conn = self.pod.login("baton", PASSWORD).await.unwrap();
+        self.commits.push(tokio::spawn(async move { conn.query_drop(text).await }));
+        let running = format!("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO = '{text}'");
+        until(text, async || (self.pod.sql(&running).await == "1").then_some(())).await;
+    }
+
     fn log_path(&self) -> std::path::PathBuf {
         self.pod.path("volume/data").join(self.pod.read("volume/data/binlog.index").lines().last().unwrap())
     }
@@ -114,6 +127,10 @@ impl Primary {
 
     async fn assert_rewound(&mut self, case: &str, count: usize) {
         let report = self.rewind().await;
+        self.assert_was_rewound(report, case, count).await;
+    }
+
+    async fn assert_was_rewound(&mut self, report: Report, case: &str, count: usize) {
         assert_eq!(
             report.rewind.done.map(|it| it.record),
             Some(format!("shop-{}", self.round)),
@@ -230,6 +247,104 @@ async fn anything_else_is_kept(series: Series) {
     primary.wait_in("DO 0", &CHANGES[..2]).await;
     let report = primary.pod.restarts_server(async || primary.pod.signal_server("-KILL")).await;
     primary.assert_kept(report, "the operator has not responded").await;
+}
+
+async fn statement_that_changes_no_data_is_cut(series: Series) {
+    const EMPTY_COMMIT: &str = "FLUSH OPTIMIZER_COSTS";
+    let mut primary = Primary::start(series).await;
+    for tail in
+        [&[CHANGES[0], EMPTY_COMMIT, CHANGES[1], EMPTY_COMMIT][..], &[EMPTY_COMMIT], &["ANALYZE TABLE app.child"]]
+    {
+        primary.wait_in("DO 0", tail).await;
+        primary.pod.signal_server("-KILL");
+        primary.assert_rewound(&tail.join("; "), tail.len()).await;
+    }
+}
+
+async fn change_behind_a_pending_rotation_prevents_the_cut(series: Series) {
+    // BLACKHOLE stands for a MEMORY table that the manager has not converted yet.
+    let cases = [
+        ("DO 0", "CREATE DATABASE other", "the database other has changed"),
+        ("CREATE TABLE app.a (n INT) ENGINE BLACKHOLE", "DROP TABLE app.a", "the database app has changed"),
+        (
+            "CREATE TABLE app.b (n INT) ENGINE BLACKHOLE",
+            "ALTER TABLE app.b ENGINE InnoDB",
+            "the database app has changed",
+        ),
+        ("DO 0", "CREATE TABLE app.c (n INT) ENGINE MEMORY", "outside InnoDB"),
+    ];
+    let mut primary = Primary::start(series).await;
+    for (before, statement, reason) in cases {
+        primary.wait_in(before, &CHANGES[..1]).await;
+        let data = primary.pod.path("volume/data");
+        let files = || {
+            let names = fs::read_dir(data.join("app")).unwrap().map(|it| it.unwrap().file_name());
+            let definitions = names.filter(|it| it.to_string_lossy().ends_with(".sdi"));
+            (data.join("other").exists(), definitions.count())
+        };
+        let (size, old) = (primary.log_size(), files());
+        primary.begin("FLUSH BINARY LOGS").await;
+        // The rotation holds the lock of the binary log once this query hangs.
+        until("the pending rotation", async || {
+            tokio::time::timeout(Duration::from_secs(1), primary.pod.sql("SHOW BINARY LOGS")).await.err()
+        })
+        .await;
+        primary.begin(statement).await;
+        until("the effect of the statement", async || (files() != old).then_some(())).await;
+        assert_eq!(primary.log_size(), size, "{statement} was logged");
+        primary.pod.signal_server("-KILL");
+        let report = primary.rewind().await;
+        primary.assert_kept(report, reason).await;
+    }
+}
+
+/// A second manager gets the volume of a server that still runs, as after the forced deletion of a pod.
+async fn running_donor_is_neither_cut_nor_started_again(series: Series) {
+    let mut old = Primary::start(series).await;
+    old.pod.sql(&format!("CLONE LOCAL DATA DIRECTORY = '{}'", old.pod.path("copy").display())).await;
+    old.wait_in("DO 0", &CHANGES).await;
+    let (mut new, size) = (Pod::start(series, 2, &Authority::new(), &config(&[])), old.log_size());
+    new.process.kill().unwrap();
+    fs::rename(new.path("volume"), new.path("unused")).unwrap();
+    std::os::unix::fs::symlink(old.pod.path("volume"), new.path("volume")).unwrap();
+    for has_flock in [true, false] {
+        let lock = old.pod.path("volume/mysqld.lock");
+        if !has_flock {
+            // The server of an earlier release has none.
+            fs::remove_file(&lock).unwrap();
+        }
+        new.restart();
+        let crash = new.reports("the wait for a verdict", |it| it.rewind.crash.is_some()).await.rewind.crash.unwrap();
+        new.request(REWIND, &old.verdict(Some(crash.id))).await;
+        let report = new.reports("the end of the start", |it| matches!(it.phase, Phase::Running | Phase::Failed)).await;
+        let (notice, problem) = (&report.notices[0], report.problem.as_ref());
+        assert!(notice.reason == "NotRewound" && notice.message.contains("another process uses"), "{report:?}");
+        assert!(
+            problem.is_some_and(|it| it.cause == Cause::StartFailed && it.message.contains("another mysqld")),
+            "{report:?}"
+        );
+        new.process.kill().unwrap();
+        assert_eq!((old.log_size(), old.pod.path("volume/primary.json").exists()), (size, true));
+        assert_eq!(fs::File::open(lock).unwrap().try_lock().is_err(), has_flock);
+    }
+}
+
+/// InnoDB does not flush a commit, so a kill can undo it together with its GTID (M16).
+async fn last_commit_fails_the_check_or_is_rolled_back_and_exported(series: Series) {
+    let mut primary = Primary::start(series).await;
+    primary.wait_in("DO 0", &CHANGES).await;
+    let pid = rustix::process::Pid::from_raw(primary.pod.read("run/mysqld.pid").trim().parse().unwrap()).unwrap();
+    primary.pod.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF").await;
+    for commit in primary.commits.drain(..) {
+        commit.await.unwrap().unwrap();
+    }
+    rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
+    let report = primary.rewind().await;
+    println!("the check has passed: {}", report.has_data);
+    match report.has_data {
+        true => primary.assert_was_rewound(report, "unflushed commits", 3).await,
+        false => assert!(report.rewind.has_failed && primary.pod.path("volume/exports/shop-1-rewind.json").exists()),
+    }
 }
 
 async fn committed_transaction_fails_the_check(series: Series) {

@@ -5,8 +5,8 @@
 //! always be detected, so every doubt ends in a normal start or in a clone. The rule has three parts:
 //!
 //! 1. The operator decides with `verdict` whether a failover has replaced the server and lost no confirmed commit.
-//! 2. The manager decides with `Cut::plan` whether the end of the file can be cut. It asks only if no `mysqld` has been
-//!    started since the server was last the primary.
+//! 2. The manager decides with `Cut::plan` whether the end of the file can be cut, and with `Cut::check_files` whether
+//!    the file has all changes. It asks only if no `mysqld` has been started since the server was last the primary.
 //! 3. The manager checks the result with `Cut::verify`, before any other process can reach the server.
 
 mod cut;
@@ -15,7 +15,7 @@ mod verdict;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    cut::{Cut, LastLog, Logged},
+    cut::{Content, Cut, Database, LastLog, Logged},
     verdict::{Failover, Inputs, verdict},
 };
 use crate::model::gtid::GtidSet;

@@ -13,8 +13,8 @@ pub fn recovery(epoch: u64, executor: &str, old_primary: &ServerAddr) -> Recover
 }
 
 /// Returns the record of a finished failover from `old` to `new` in epoch 7, which proves that no confirmed commit was lost.
-#[cfg(test)]
-pub(crate) fn lossless_failover(old: &str, new: &str) -> Recovery {
+#[must_use]
+pub fn lossless_failover(old: &str, new: &str) -> Recovery {
     use super::snapshot::addr;
     use crate::{
         failover::recovery::{Loss, Outcome, Phase, StepRecord},

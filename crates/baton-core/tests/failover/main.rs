@@ -28,6 +28,7 @@ mod records;
 mod regressions;
 mod relocation;
 mod reopening;
+mod rewind;
 mod rolled_back;
 mod routing;
 mod servers;

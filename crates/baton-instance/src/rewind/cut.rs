@@ -44,6 +44,7 @@ pub(super) async fn run(
     (cluster, replacement): (&str, &Replacement),
     (path, log): (PathBuf, LastLog),
     cut: Cut,
+    lock: &File,
 ) -> Result<(), String> {
     let (record, server) = (replacement.record.clone(), replacement.server.clone());
     let export = Export {
@@ -57,7 +58,7 @@ pub(super) async fn run(
     let cutting = manager.cutting.lock().await;
     mark::remove(manager).await.map_err(|error| error.to_string())?;
     let what = format!("{} ({} in all), exported as exports/{}.binlog", cut.dropped, cut.dropped.count(), export.file);
-    if let Err(why) = Box::pin(cut_and_check(manager, &path, &cut, replacement)).await {
+    if let Err(why) = Box::pin(cut_and_check(manager, &path, &cut, replacement, lock)).await {
         drop(cutting);
         match give_up(manager, format!("failed to cut {what}: {why}")).await {}
     }
@@ -78,7 +79,13 @@ async fn save(manager: &Manager, request: &Export, (path, log): (PathBuf, LastLo
     files::blocking(save).await.map_err(|error| error.to_string())
 }
 
-async fn cut_and_check(manager: &Manager, path: &Path, cut: &Cut, replacement: &Replacement) -> Result<(), String> {
+async fn cut_and_check(
+    manager: &Manager,
+    path: &Path,
+    cut: &Cut,
+    replacement: &Replacement,
+    lock: &File,
+) -> Result<(), String> {
     let (root, name, offset) =
         (manager.settings.volume.clone(), path.file_name().unwrap_or_default().to_owned(), cut.offset);
     let truncate = move || {
@@ -88,7 +95,7 @@ async fn cut_and_check(manager: &Manager, path: &Path, cut: &Cut, replacement: &
         file.set_len(offset).and_then(|()| file.sync_all())
     };
     files::blocking(truncate).await.map_err(|error| error.to_string())?;
-    let mut server = start(manager).await.map_err(|problem| problem.message)?;
+    let mut server = start(manager, lock).await.map_err(|problem| problem.message)?;
     let checked = async {
         server.wait_while_working(&manager.login).await.map_err(|problem| problem.message)?;
         let (executed, rolled_back) = inspect(manager).await.map_err(|error| error.message)?;
@@ -110,11 +117,13 @@ async fn cut_and_check(manager: &Manager, path: &Path, cut: &Cut, replacement: &
     files::blocking(publish).await.map_err(|error| error.to_string())
 }
 
-async fn start(manager: &Manager) -> Result<Mysqld, Problem> {
+async fn start(manager: &Manager, lock: &File) -> Result<Mysqld, Problem> {
     let (settings, inherited) = (&manager.settings, manager.update(|state| state.report.inherited.clone()));
     let merged = options::of_server(settings, &inherited, &manager.effective_config());
     supervise::prepare(manager, &merged, "").await.map_err(files::problem)?;
-    Mysqld::spawn(settings.image.command("rewind.cnf", &options::rewind(settings, &merged))?).map_err(files::problem)
+    let mut command = settings.image.command("rewind.cnf", &options::rewind(settings, &merged))?;
+    command.stdin(lock.try_clone().map_err(files::problem)?);
+    Mysqld::spawn(command).map_err(files::problem)
 }
 
 /// Returns `gtid_executed`, and the number of transactions that crash recovery has rolled back.

@@ -18,7 +18,6 @@ use crate::{
 
 /// The first version whose error log counts the rollbacks of a crash recovery.
 const OLDEST: (u16, u16, u16) = (8, 0, 30);
-const TEMPORARY_TABLESPACE: &str = "ibtmp1";
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Mark {
@@ -36,8 +35,7 @@ struct Mark {
 pub(super) fn read(volume: Volume<'_>, version: Option<&str>) -> io::Result<Marked> {
     let mark: Mark = files::read_json(&volume.rewind_mark())?.ok_or(io::ErrorKind::NotFound)?;
     let inode = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
-    let is_same_file =
-        inode(&volume.rewind_link()).is_some_and(|it| Some(it) == inode(&volume.data().join(TEMPORARY_TABLESPACE)));
+    let is_same_file = inode(&volume.rewind_link()).is_some_and(|it| Some(it) == inode(&volume.temporary_tablespace()));
     match fs::read_to_string(volume.unflushed_marker()).is_ok_and(|token| token == mark.token) && is_same_file {
         false => Err(io::Error::other("another mysqld has been started on its data since it was the primary")),
         true if mark.version.as_deref() != version => Err(io::Error::other("its MySQL version has changed")),
@@ -46,7 +44,7 @@ pub(super) fn read(volume: Volume<'_>, version: Option<&str>) -> io::Result<Mark
 }
 
 fn link(volume: Volume<'_>) -> io::Result<()> {
-    let file = volume.data().join(TEMPORARY_TABLESPACE);
+    let file = volume.temporary_tablespace();
     files::remove(&volume.rewind_link())?;
     fs::hard_link(&file, volume.rewind_link()).map_err(files::failed("link", &file))
 }

@@ -2,12 +2,13 @@
 
 use std::io::{self, BufRead, Read, Seek, SeekFrom};
 
-use baton_core::instances::rewind::{LastLog, Logged};
+use baton_core::instances::rewind::{Content, LastLog, Logged};
 
 use super::{
     MAGIC, kind,
     transactions::{FileReader, KIND_AT, Piece, TransactionEvent},
 };
+use crate::dialect::own;
 
 /// Position of the flags of the first event, and the flag that a clean close of the file clears.
 const FLAGS_AT: usize = MAGIC.len() + 17;
@@ -50,11 +51,15 @@ pub fn read(input: impl BufRead + Seek) -> io::Result<LastLog> {
         };
         if let Some(begun) = &event.begins {
             let offset = reader.input.stream_position()? - event.bytes.len() as u64;
-            open =
-                Some((Logged { source: begun.source.clone(), number: begun.number, offset, has_only_rows: true }, 0));
+            let (source, number, committed_us) = (begun.source.clone(), begun.number, begun.committed_us);
+            open = Some((Logged { source, number, offset, committed_us, content: Content::Rows }, 0));
         }
         if let Some((transaction, index)) = &mut open {
-            transaction.has_only_rows &= is_plain(&event, *index);
+            if !is_plain(&event, *index) {
+                let is_alone = transaction.content == Content::Rows && *index == 1 && event.ends;
+                let is_harmless = event.statement.as_ref().is_some_and(|(_, text)| own::is_harmless(text));
+                transaction.content = if is_alone && is_harmless { Content::NoData } else { Content::Other };
+            }
             *index += 1;
         }
         if let Some((transaction, _)) = open.take_if(|_| event.ends) {

@@ -8,6 +8,7 @@ use crate::{
         observation::Observation,
         snapshot::{ServerState, Snapshot},
     },
+    rules::{Rule, holds},
 };
 
 /// Time for which a crashed primary waits for a failover to begin, in milliseconds. Clients have no primary meanwhile.
@@ -68,22 +69,28 @@ fn replacement(inputs: &Inputs<'_>) -> Result<Replacement, &'static str> {
     let Marked { uuid, epoch } = inputs.server;
     let replaced = |record: &&Recovery| {
         let is_later_failover = record.epoch.0 > *epoch && !record.cause.is_switchover();
-        is_later_failover && record.phase.promoted() && record.old_primary_uuid.as_ref() == Some(uuid)
+        let is_its_own = record.phase.promoted() && record.old_primary_uuid.as_ref() == Some(uuid);
+        (is_later_failover || !holds(Rule::RewindIsLater)) && (is_its_own || !holds(Rule::RewindReplaced))
     };
     let record = inputs.last.filter(replaced).ok_or("no failover has replaced it")?;
-    if let Some(doubt) = doubt_of_record(record) {
+    if let Some(doubt) = doubt_of_record(record).filter(|_| holds(Rule::RewindLossless)) {
         return Err(doubt);
     }
     let primary = new_primary(inputs, record).ok_or("the primary that replaced it is not writable")?;
-    let promoted = record.promoted_set.as_ref().filter(|promoted| primary.executed.contains(promoted));
-    if !promoted.ok_or("the primary has lost transactions since the failover")?.contains(&primary.purged) {
+    let promoted = record
+        .promoted_set
+        .as_ref()
+        .filter(|promoted| primary.executed.contains(promoted) || !holds(Rule::RewindPromotedSet));
+    if !promoted.ok_or("the primary has lost transactions since the failover")?.contains(&primary.purged)
+        && holds(Rule::RewindHasLogs)
+    {
         return Err("the primary has purged binary logs that it needs");
     }
     let is_this = |state: &&ServerState| state.last.as_ref().is_some_and(|seen| seen.identity.uuid == *uuid);
     let has_committed = |state: &ServerState| {
         state.loose || state.last.as_ref().is_some_and(|seen| !primary.executed.contains(&seen.executed))
     };
-    if inputs.snapshot.servers.values().filter(is_this).any(has_committed) {
+    if holds(Rule::RewindUnseen) && inputs.snapshot.servers.values().filter(is_this).any(has_committed) {
         return Err("it has committed transactions that the primary lacks");
     }
     let (replaced, server) = (inputs.server.clone(), record.old_primary.to_string());
@@ -94,7 +101,8 @@ fn replacement(inputs: &Inputs<'_>) -> Result<Replacement, &'static str> {
 fn new_primary<'a>(inputs: &Inputs<'a>, record: &Recovery) -> Option<&'a Observation> {
     let addr = inputs.snapshot.primary.as_ref().filter(|addr| record.new_primary.as_ref() == Some(*addr))?;
     let seen = inputs.snapshot.servers.get(addr)?.answering()?;
-    (seen.settings.writable() && seen.identity.uuid != inputs.server.uuid).then_some(seen)
+    ((seen.settings.writable() || !holds(Rule::RewindWritable)) && seen.identity.uuid != inputs.server.uuid)
+        .then_some(seen)
 }
 
 #[cfg(test)]

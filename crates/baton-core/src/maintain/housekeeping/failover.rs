@@ -121,7 +121,8 @@ fn awaits_kill(
 ) -> bool {
     let back_at = snapshot.servers.get(addr).and_then(|state| state.back_at);
     let has_just_returned = back_at.is_some_and(|back_at| seen.at.since_ms(back_at) < KILL_MS);
-    let is_lossless = seen.semi_sync.source.as_ref().is_some_and(SemiSyncSource::lossless);
+    let is_lossless =
+        seen.semi_sync.source.as_ref().is_some_and(SemiSyncSource::lossless) || !holds(Rule::FenceWaitsLossless);
     let is_old_instance = *addr == record.old_primary && policy.is_instance(addr);
     let may_rewind = policy.instances.rewinds && is_old_instance && doubt_of_record(record).is_none();
     may_rewind && has_just_returned && is_lossless && (seen.settings.writable() || waits(seen))
