@@ -98,6 +98,12 @@ pub enum CallError {
 /// Formats an error, using the API server's message and status code if it responded.
 fn describe(error: &kube::Error) -> String {
     match error {
+        // A conflict between field managers has causes, and its message names them.
+        kube::Error::Api(status)
+            if status.reason == "Conflict" && status.details.iter().all(|it| it.causes.is_empty()) =>
+        {
+            "another writer changed the object at the same time".to_owned()
+        }
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
         kube::Error::Service(_) => {
             let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
@@ -210,6 +216,16 @@ mod tests {
         let api: Api<ConfigMap> = Api::default_namespaced(kube::Client::new(refuse, "default"));
         let error = call("read the ConfigMap", api.get("a")).await.unwrap_err().to_string();
         assert_eq!(error, "failed to read the ConfigMap: the connection to the API server failed: connection refused");
+    }
+
+    #[tokio::test]
+    async fn lost_compare_and_swap_is_described_without_the_raw_response() {
+        let server = ApiServer::new();
+        server.set_faults(|_| Some(Fault::Refuse(409)));
+        let api: Api<ConfigMap> = Api::default_namespaced(server.client());
+        let error = call("write the status", api.get("a")).await.unwrap_err();
+        assert!(error.is_conflict());
+        assert_eq!(error.to_string(), "failed to write the status: another writer changed the object at the same time");
     }
 
     #[tokio::test]
