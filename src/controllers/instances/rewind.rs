@@ -1,26 +1,22 @@
-//! Sends a crashed or hung old primary its verdict, and records its rewind on the `MysqlFailover`.
+//! Decides which clusters allow a rewind, and records one on the `MysqlFailover`. `adviser` sends the verdicts.
 
-use baton_client::records::translate::recovery_of;
+mod adviser;
+
 use kube::{
     ResourceExt,
     api::{Patch, PatchParams},
 };
 use serde_json::json;
 
+pub(super) use self::adviser::Adviser;
 use super::{
     engine_view::EngineView,
+    spec::Cluster,
     steps::{Executor, Failure},
 };
 use crate::{
-    core::{
-        failover::recovery::blocked_reason,
-        instances::{
-            protocol::{self, Phase},
-            rewind::{Failover, Inputs, Request, Rewound, Verdict, verdict},
-            state::Instance,
-        },
-        report::reason::Reason,
-    },
+    core::instances::{rewind::Rewound, role::State},
+    engine::cluster_state::ClusterState,
     k8s::deadline::call,
     v1alpha1::{
         MysqlFailover,
@@ -28,15 +24,28 @@ use crate::{
     },
 };
 
+const NO_SEMI_SYNC: &str = "spec.durability.mode is not SemiSync";
+const PAUSED: &str = "the cluster is paused or stopped";
+
 /// Returns the reason why no instance of this cluster is rewound.
 pub(super) fn obstacle(executor: &Executor<'_>, view: Option<&EngineView>) -> Option<&'static str> {
-    let (cluster, state) = (executor.cluster, executor.state);
-    let Some(policy) = view.map(|view| &view.state.policy) else { return Some("the cluster has no primary") };
+    obstacle_of_engine(view.map(|view| &*view.state)).or(obstacle_of(executor.cluster, executor.state))
+}
+
+fn obstacle_of(cluster: &Cluster, state: &State) -> Option<&'static str> {
     obstacle_in(&cluster.object.spec).or(match () {
-        () if state.acks() == 0 || policy.forbids_writes() => Some("spec.durability.mode is not SemiSync"),
-        () if state.spec.paused || state.spec.stopped => Some("the cluster is paused or stopped"),
+        () if state.acks() == 0 => Some(NO_SEMI_SYNC),
+        () if state.spec.paused || state.spec.stopped => Some(PAUSED),
         () => None,
     })
+}
+
+fn obstacle_of_engine(engine: Option<&ClusterState>) -> Option<&'static str> {
+    match engine.map(|engine| &engine.policy) {
+        None => Some("the cluster has no primary"),
+        Some(policy) if policy.forbids_writes() => Some(NO_SEMI_SYNC),
+        Some(policy) => policy.paused.then_some(PAUSED),
+    }
 }
 
 /// Returns the setting that rules out a rewind.
@@ -53,68 +62,15 @@ pub(crate) fn obstacle_in(spec: &MysqlClusterSpec) -> Option<&'static str> {
     })
 }
 
-/// Answers the instances that may be rewound.
-pub(super) async fn advise(executor: &Executor<'_>, view: Option<&EngineView>) -> Result<(), Failure> {
+/// Annotates the failover of each rewind that a manager reports.
+pub(super) async fn record_all(executor: &Executor<'_>) -> Result<(), Failure> {
     let mut result = Ok(());
     for instance in executor.state.instances.iter().filter(|_| executor.shared.leads()) {
-        if let Some(request) = request_for(executor, view, instance) {
-            result = result.and(executor.send(instance.number, protocol::REWIND, &request).await);
-        }
         if let Some(done) = instance.report.as_ref().and_then(|report| report.rewind.done.as_ref()) {
             result = result.and(Box::pin(record(executor, done)).await);
         }
     }
     result
-}
-
-fn request_for(executor: &Executor<'_>, view: Option<&EngineView>, instance: &Instance) -> Option<Request> {
-    let state = &instance.report.as_ref()?.rewind;
-    let (server, crash) = (state.primary.as_ref()?, state.crash.as_ref());
-    let obstacle = obstacle(executor, view).or_else(|| own_obstacle(executor, view?, instance));
-    let verdict = match view.filter(|_| obstacle.is_none()) {
-        Some(view) => verdict(&Inputs {
-            server,
-            waited_ms: crash.map_or(0, |crash| crash.waited_ms),
-            answer_ms: view.state.policy.detection.answer_ms,
-            snapshot: &view.state.snapshot,
-            last: view.state.history.last.as_ref(),
-            failover: failover(executor, view),
-        }),
-        None => Verdict::Start(obstacle.unwrap_or_default().to_owned()),
-    };
-    let is_replaced = instance.is(Phase::Running) && matches!(verdict, Verdict::Rewind(_));
-    let (crash, cluster) = (crash.map(|crash| crash.id.clone()), executor.cluster.key.to_string());
-    (crash.is_some() || is_replaced).then_some(Request { crash, cluster, verdict })
-}
-
-fn own_obstacle(executor: &Executor<'_>, view: &EngineView, instance: &Instance) -> Option<&'static str> {
-    // The status remembers what an earlier leader has seen.
-    let record = view.state.history.last.as_ref().map(|last| &last.record);
-    let is_quarantined =
-        executor.cluster.status.quarantined.iter().any(|it| record.is_some() && it.record.as_ref() == record);
-    let reason = is_quarantined.then_some("it has committed transactions that the primary lacks");
-    reason.or(instance.is_exempt().then_some("it is under maintenance"))
-}
-
-fn failover(executor: &Executor<'_>, view: &EngineView) -> Failover {
-    let name = view.state.history.unfinished.as_ref();
-    let record = executor.resources.objects.records.iter().find(|record| record.metadata.name.as_ref() == name);
-    match record.and_then(|record| recovery_of(record).ok()) {
-        Some(it) if it.cause.is_switchover() || it.cause.reopens() => Failover::Waiting,
-        Some(it) if !it.phase.promoted() && blocked_reason(&it.message).is_some() => Failover::Waiting,
-        _ if view.is_recovering() => Failover::Running,
-        _ if view.primary().is_none() && is_in_cooldown(executor) => Failover::Waiting,
-        _ => Failover::Absent,
-    }
-}
-
-fn is_in_cooldown(executor: &Executor<'_>) -> bool {
-    executor
-        .cluster
-        .status
-        .conditions
-        .iter()
-        .any(|it| it.type_ == "FailoverReady" && it.reason == Reason::Blocked.name())
 }
 
 async fn record(executor: &Executor<'_>, done: &Rewound) -> Result<(), Failure> {
