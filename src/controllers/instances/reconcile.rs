@@ -94,6 +94,7 @@ pub(super) struct InstanceController {
     purges: upkeep::Purges,
     renewed_at: Instant,
     repairs: Repairs,
+    adviser: rewind::Adviser,
     /// `None` if the operator may not read nodes.
     nodes: Option<watch::Receiver<Listed>>,
     spreading: Spreading,
@@ -122,6 +123,7 @@ impl InstanceController {
     ) -> Self {
         let (marks, fixed_size, failure, failing_since, disturbed_since) = Default::default();
         Self {
+            adviser: rewind::Adviser::start(shared.clone(), key.clone()),
             shared,
             settings,
             key,
@@ -153,6 +155,10 @@ impl InstanceController {
             Err(Failure::Lasting(problem)) => {
                 let known = self.failure.replace(problem.clone()) == Some(problem);
                 if known { BLOCKED } else { BUSY }
+            }
+            Err(Failure::Conflict(error)) => {
+                tracing::debug!(cluster = %self.key, error, "another writer was faster; reconciling the instances again");
+                BUSY
             }
             Err(Failure::Transient(error)) => {
                 tracing::debug!(cluster = %self.key, error, "failed to reconcile the instances; retrying");
@@ -248,6 +254,7 @@ impl InstanceController {
             now,
         }
         .state();
+        self.adviser.update(&cluster, &state, &support.managers);
         if self.holds_back(view) {
             return Ok(BUSY);
         }
@@ -332,7 +339,7 @@ impl InstanceController {
         // recreate a pod of an earlier revision.
         admission::check(&api, &pod).await.map_err(|failure| match failure {
             Failure::Lasting(problem) => problem,
-            Failure::Transient(error) => Problem::new(Cause::RequestRejected, error),
+            Failure::Transient(error) | Failure::Conflict(error) => Problem::new(Cause::RequestRejected, error),
         })
     }
 
@@ -378,8 +385,8 @@ impl InstanceController {
         view: Option<&EngineView>,
         accounts: Option<&mut Generated>,
     ) -> Result<(), Failure> {
-        if let Err(error) = Box::pin(rewind::advise(executor, view)).await {
-            tracing::debug!(cluster = %self.key, %error, "failed to advise an old primary");
+        if let Err(error) = Box::pin(rewind::record_all(executor)).await {
+            tracing::debug!(cluster = %self.key, %error, "failed to record a rewind");
         }
         let labeled = role_labels::update(executor).await;
         self.label_refusal = labeled.err().filter(CallError::is_forbidden).map(|error| error.to_string());

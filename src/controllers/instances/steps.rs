@@ -60,6 +60,9 @@ pub(super) enum Failure {
     /// A failure that a retry is expected to fix.
     #[error("{0}")]
     Transient(String),
+    /// A lost compare-and-swap. A user cannot fix it, so it is never reported in the status.
+    #[error("{0}")]
+    Conflict(String),
 }
 
 impl Failure {
@@ -74,7 +77,8 @@ impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         let message = error.to_string();
         match () {
-            () if !error.is_refusal() || error.is_conflict() || error.is_not_found() => Self::Transient(message),
+            () if error.is_conflict() => Self::Conflict(message),
+            () if !error.is_refusal() || error.is_not_found() => Self::Transient(message),
             () if error.is_already_exists() => Problem::new(Cause::NameConflict, message).into(),
             () if message.contains(" quota") => Problem::new(Cause::QuotaExceeded, message).into(),
             () => Problem::new(Cause::RequestRejected, message).into(),
