@@ -1,5 +1,7 @@
 //! Servers that crash in a commit, in a clone, or as one of a pair.
 
+mod slow_api;
+
 use baton::api::mysql_cluster::instances::names::ANNOTATION_RESTART;
 use serde_json::json;
 
