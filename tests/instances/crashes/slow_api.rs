@@ -30,7 +30,7 @@ fn killed_or_frozen_primary_is_rewound() {
 
 /// `BATON_CRASHES` is the number of crashes. The writes of the Lease are slow too, so no other test may run.
 #[test]
-#[ignore = "takes a minute for each crash"]
+#[ignore = "takes half a minute for each crash"]
 fn nine_of_ten_crashes_are_rewound() {
     let crashes = env::var("BATON_CRASHES").map_or(20, |it| it.parse().unwrap());
     let cluster = Cluster::start("slow-api", &json!({}));

@@ -7,7 +7,7 @@ use baton_core::{
         Content, Cut, Database, Failover, Inputs, LastLog, Logged, Marked, Replacement, Verdict, verdict,
     },
     maintain::housekeeping,
-    model::{action::Action, gtid::GtidSet, observation::FailureKind, policy::InstanceRole},
+    model::{action::Action, gtid::GtidSet, observation::SemiSyncSource, policy::InstanceRole},
     rules::Rule,
     testing::{
         record::lossless_failover,
@@ -166,16 +166,21 @@ fn missing_rollback_fails_the_check() -> bool {
     !passes(&transactions(1, 3), 1)
 }
 
-fn old_primary_without_semi_sync_is_fenced_at_once() -> bool {
+/// Returns whether an old primary is fenced that has just returned, with semi-sync active or not.
+fn is_fenced_on_return(active: bool) -> bool {
     let (mut cluster, mut policy) = (Cluster::primary_and_replicas(1), policy());
-    cluster.look();
-    cluster.add("old");
-    cluster.fail("old", FailureKind::Silent);
-    cluster.look();
-    cluster.server("old").failure = None;
-    cluster.advance(1000);
+    cluster.semi_sync(1);
+    let source = cluster.server("p").observation.semi_sync.source.clone();
+    cluster.add("old").observation.semi_sync.source = source.map(|source| SemiSyncSource { active, ..source });
+    let mut snapshot = cluster.look();
+    let state = snapshot.servers.get_mut(&addr("old")).unwrap();
+    state.back_at = state.last.as_ref().map(|seen| seen.at);
     policy.instances.rewinds = true;
     policy.servers.entry(addr("old")).or_default().instance = Some(InstanceRole::Member);
-    let due = housekeeping::due(&cluster.look(), &policy, Some(&lossless_failover("old", "p")));
+    let due = housekeeping::due(&snapshot, &policy, Some(&lossless_failover("old", "p")));
     due.iter().any(|planned| planned.server == addr("old") && planned.action == Action::Fence)
+}
+
+fn old_primary_without_semi_sync_is_fenced_at_once() -> bool {
+    !is_fenced_on_return(true) && is_fenced_on_return(false)
 }
