@@ -22,10 +22,12 @@ use baton::{
         folder::Folder,
         process::run,
         series::Series,
+        servers::Account,
         topology::{Options, Topology, eventually},
         wait::{Wait, equal, until},
     },
 };
+use mysql_async::prelude::Queryable;
 use tokio::{
     sync::{mpsc, watch},
     task::JoinHandle,
@@ -247,6 +249,79 @@ async fn server_side_sleep_delays_neither_crash_detection_nor_urgent_probes() {
     topology.servers[0].restart().await.unwrap();
     let (_, took, _) = watched.until(Result::is_ok).await;
     assert!(took < Duration::from_secs(4), "{took:?}");
+}
+
+/// Starts a server with statement digests, and a slow log that takes every scan and every pause between probes.
+async fn monitored_server(series: Series) -> Topology {
+    let more = [
+        "--performance-schema-digests-size=1000",
+        "--slow-query-log",
+        "--log-output=TABLE",
+        "--long-query-time=0.05",
+        "--log-queries-not-using-indexes",
+    ];
+    Topology::start(&Options { more: more.map(str::to_owned).into(), ..Options::new(series, 0) }).await.unwrap()
+}
+
+async fn probes_stay_out_of_the_slow_log_and_the_digests(series: Series) {
+    let topology = monitored_server(series).await;
+    let server = &topology.servers[0];
+    let executed = server.value("SELECT @@global.gtid_executed").await.unwrap();
+    let mut watched = Watched::start(server.addr(), options(), pace(100));
+    let digests = "SELECT IFNULL(SUM(COUNT_STAR), 0) FROM performance_schema.events_statements_summary_by_digest \
+        WHERE DIGEST_TEXT LIKE 'DO `SLEEP`%' OR DIGEST_TEXT LIKE 'SHOW % STATUS%'";
+    // A test connection takes a probe too.
+    let newest = "SELECT IFNULL(MAX(PROCESSLIST_ID), 0) FROM performance_schema.session_connect_attrs \
+        WHERE ATTR_VALUE = 'baton/act'";
+    let (mut counts, mut last) = (Vec::new(), "0".to_owned());
+    let tested = async || {
+        watched.next().await.unwrap();
+        if std::mem::replace(&mut last, server.value(newest).await.unwrap()) != last {
+            counts.push(server.value(digests).await.unwrap());
+        }
+        equal(&counts.len(), &3)
+    };
+    Wait::new("three test connections", Duration::from_secs(120)).until(tested).await.unwrap();
+    assert!(counts[1] != "0" && counts[1] == counts[2], "{counts:?}");
+    let slow = "SELECT sql_text FROM mysql.slow_log \
+        WHERE CONVERT(sql_text USING utf8mb4) REGEXP '^(DO SLEEP|SHOW|SELECT CHANNEL_NAME)'";
+    let slow = server.query(slow).await.unwrap();
+    assert!(slow.is_empty(), "{slow:?}");
+    assert_eq!(server.value("SELECT @@global.gtid_executed").await.unwrap(), executed);
+}
+
+on_series! {
+    probes_stay_out_of_the_slow_log_and_the_digests: Mysql57 Mysql84;
+}
+
+/// Turning the instrumentation off needs a privilege, and waits for the global read lock.
+#[tokio::test]
+async fn probes_and_test_connections_succeed_if_the_instrumentation_stays_on() {
+    let topology = monitored_server(Series::Mysql84).await;
+    let server = &topology.servers[0];
+    server.query("CREATE USER few IDENTIFIED BY 'few'").await.unwrap();
+    server.query("GRANT PROCESS, REPLICATION CLIENT ON *.* TO few").await.unwrap();
+    server.query("GRANT SELECT ON performance_schema.* TO few").await.unwrap();
+    let mut backup = server.connect(Account::Baton).await.unwrap();
+    backup.query_drop("FLUSH LOCAL TABLES WITH READ LOCK").await.unwrap();
+    for (user, failures) in [("few", "1"), ("baton", "2")] {
+        let mut watched = Watched::start(server.addr(), Reach { operator: account(user), ..options() }, pace(100));
+        let idle = format!(
+            "SELECT COUNT(*) FROM performance_schema.threads JOIN performance_schema.session_connect_attrs \
+             USING (PROCESSLIST_ID) WHERE ATTR_VALUE = 'baton/act' AND PROCESSLIST_USER = '{user}' \
+             AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_TIME >= 2"
+        );
+        let tested = async || {
+            assert_eq!(watched.next().await.unwrap().refuses_new, None);
+            equal(&server.value(&idle).await.unwrap(), "2")
+        };
+        Wait::new("two test connections", Duration::from_secs(120)).until(tested).await.unwrap();
+        let failed = "SELECT SUM_ERRORS FROM performance_schema.events_statements_summary_global_by_event_name \
+            WHERE EVENT_NAME = 'statement/sql/update'";
+        assert_eq!(server.value(failed).await.unwrap(), failures, "only the first test connection tries");
+    }
+    let pauses = server.value("SELECT COUNT(*) FROM mysql.slow_log WHERE sql_text LIKE 'DO SLEEP%'").await.unwrap();
+    assert_eq!(pauses, "0");
 }
 
 /// The watch reconnects with new credentials as soon as they change.

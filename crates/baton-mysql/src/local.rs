@@ -121,7 +121,10 @@ impl Sql {
         let options = login.options("baton/instance").max_allowed_packet(Some(PACKET_MAX));
         let mut sql = Self(within(TIMEOUT, async { Ok(Conn::new(options).await?) }).await?);
         sql.execute(&dialect::prepare(OLDEST)).await?;
-        Ok(sql)
+        match sql.execute(dialect::probe::NEVER_SLOW).await {
+            Err(error) if error.code.is_none() => Err(error),
+            _ => Ok(sql),
+        }
     }
 
     /// Runs one query and returns its rows as text.

@@ -202,7 +202,10 @@ impl Session {
             marked: None,
         };
         let queried_at = Instant::now();
-        session.run_all(&dialect::prepare(version), 3).await?;
+        match session.run_all(&format!("{}; {}", dialect::prepare(version), dialect::probe::NEVER_SLOW), 5).await {
+            Err(error) if error.answered < 3 || error.code.is_none() => return Err(error),
+            _ => {}
+        }
         session.marked = Some(Instant::now()).filter(|now| *now - queried_at <= MARK_RTT_MAX);
         if version.flavor == Flavor::MariaDb {
             let rows = session.run_all(dialect::STARTED, 1).await?;

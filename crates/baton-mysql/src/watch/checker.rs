@@ -14,7 +14,7 @@ use super::ProbeSchedule;
 use crate::{
     canary::query_number,
     checkup,
-    dialect::{change, promotion},
+    dialect::{self, change, promotion},
     error::SessionError,
     execute::MysqlServers,
     options::{Options, Queries},
@@ -42,6 +42,10 @@ const TEST_CONNECT_INTERVAL: Duration = Duration::from_secs(10);
 const TEST_CONNECT_RETRY: Duration = Duration::from_secs(1);
 /// Number of consecutive failed test connections before the failure is reported. A single one may be transient.
 const REFUSALS_MIN: u32 = 2;
+/// Timeout of the statement that turns the instrumentation off, in milliseconds. It exceeds its wait for a lock.
+const UNINSTRUMENT_MS: u64 = 4000;
+/// Time for which that statement is not repeated after a failure. An account that may not run it fails every time.
+const UNINSTRUMENT_BACKOFF: Duration = Duration::from_secs(600);
 
 /// Task that runs the background checks of one server.
 #[derive(Clone)]
@@ -73,7 +77,7 @@ impl Checker {
     pub(super) async fn run(mut self) {
         let (mut tested_at, mut refusals) = (None::<Instant>, 0_u32);
         let (mut started, mut queried_at) = (false, None::<Instant>);
-        let mut user_queries = UserQueries::default();
+        let (mut user_queries, mut uninstrument_at) = (UserQueries::default(), Instant::now());
         let due = |at: Option<Instant>, every: Duration| at.is_none_or(|at| at.elapsed() >= every);
         loop {
             tokio::select! {
@@ -100,7 +104,7 @@ impl Checker {
             let every = if refusals == 0 { options.check_interval(TEST_CONNECT_INTERVAL) } else { TEST_CONNECT_RETRY };
             if started && due(tested_at, every) {
                 tested_at = Some(Instant::now());
-                refusals = Box::pin(self.test_new_connection(&options, refusals)).await;
+                refusals = Box::pin(self.test_new_connection(&options, refusals, &mut uninstrument_at)).await;
             }
             started = true;
             if options.queries == Queries::default() {
@@ -123,8 +127,8 @@ impl Checker {
 
     /// Opens a test connection, runs the periodic check on it, and passes it to the action executor. Takes and returns
     /// the number of consecutive failed attempts.
-    async fn test_new_connection(&self, options: &Options, refusals: u32) -> u32 {
-        let (mut session, cache) = match self.new_session(options).await {
+    async fn test_new_connection(&self, options: &Options, refusals: u32, uninstrument_at: &mut Instant) -> u32 {
+        let (mut session, cache) = match self.new_session(options, uninstrument_at).await {
             Ok(made) => made,
             Err(error) => {
                 let refusals = refusals.saturating_add(1);
@@ -160,8 +164,15 @@ impl Checker {
     }
 
     /// Connects and takes a full probe. A test connection only counts as successful if the probe succeeds.
-    async fn new_session(&self, options: &Options) -> Result<(Session, ProbeCache), SessionError> {
+    async fn new_session(
+        &self,
+        options: &Options,
+        uninstrument_at: &mut Instant,
+    ) -> Result<(Session, ProbeCache), SessionError> {
         let mut session = Session::connect(&self.addr, options, &self.known, "baton/act", options.connect_ms).await?;
+        if !self.pace.borrow().closes {
+            uninstrument(&mut session, uninstrument_at).await?;
+        }
         let mut cache = ProbeCache::default();
         let probe = ProbeOptions { slow: true, budget_ms: options.connect_ms, ..ProbeOptions::default() };
         let now = Arc::clone(&self.now);
@@ -280,6 +291,20 @@ impl Checker {
             tracing::debug!(server = %self.addr, %error, "failed to kill an abandoned query from spec.queries");
         }
     }
+}
+
+/// Keeps Baton's polling out of the server's statement digests, if the account may. `due_at` is the earliest time of the
+/// next attempt. Fails only if the session is no longer usable.
+async fn uninstrument(session: &mut Session, due_at: &mut Instant) -> Result<(), SessionError> {
+    if Instant::now() < *due_at || !session.performance_schema || !session.version.has_replication_tables() {
+        return Ok(());
+    }
+    let text = dialect::probe::uninstrument();
+    let result = session.optional_rows("UPDATE performance_schema.threads", &text, UNINSTRUMENT_MS).await;
+    if !matches!(result, Ok(Some(_))) {
+        *due_at = Instant::now() + UNINSTRUMENT_BACKOFF;
+    }
+    result.map(drop)
 }
 
 /// Warms up the session by running the queries of a promotion. Their first execution takes up to ten times as long, and
