@@ -98,6 +98,8 @@ fn effect(state: &State, domain: Domain, lost: &[&Instance], left: usize) -> Opt
         _ => 0,
     };
     Some(match () {
+        // A standby confirms no commits. Any remaining instance can follow the source.
+        () if state.is_standby() && left > 0 => return None,
         () if left <= acks && lost.len() == 1 => (
             "TooFewInstances",
             "would stop writes, because too few other instances work; see UpToDate, or raise spec.instances.count",

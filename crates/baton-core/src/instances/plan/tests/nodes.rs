@@ -7,7 +7,7 @@ use crate::instances::{
     nodes::{Node, Nodes, Placement},
     plan::{Step, plan_on},
     protocol::Phase,
-    role::State,
+    role::{Role, State},
     state::{Data, Instance, Membership},
 };
 
@@ -204,6 +204,17 @@ fn prediction_names_what_a_loss_would_do() {
     let (mut state, nodes) = cluster(&["a", "b", "c"]);
     state.spec.acks = 0;
     assert_eq!(reasons((state, nodes)), ["Asynchronous"; 2]);
+}
+
+#[test]
+fn standby_survives_a_loss_while_another_instance_remains() {
+    let reason = |placed: &[&str]| {
+        let (mut state, nodes) = cluster(placed);
+        state.role = Role::Standby { head_is_ready: true };
+        predict(&state, &nodes, Domain::Node).reason
+    };
+    assert_eq!([reason(&["a", "b", "c"]), reason(&["a", "b", "b"])], ["Spread"; 2]);
+    assert_eq!(reason(&["a", "a", "a"]), "SharedNode");
 }
 
 /// Returns two instances with `durability.mode: Auto`, whose primary is protected.
