@@ -1,7 +1,8 @@
 //! Waiting Jobs: Jobs that run before they have work, so that no pod has to start during an outage. See ADR 17.
 //!
 //! A *pool* is the set of equal waiting Jobs in one namespace. Every operator replica that needs a pool keeps it filled,
-//! and sends its Jobs a heartbeat. A Job without heartbeats ends by itself, so an outdated pool needs no removal.
+//! and sends its Jobs a heartbeat. A Job without heartbeats ends by itself, and any pool deletes one that a sidecar keeps
+//! running.
 
 pub(crate) mod pod;
 mod pool;

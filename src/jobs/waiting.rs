@@ -27,8 +27,11 @@ use crate::controllers::waiting::protocol::{HEARTBEAT, Heartbeat, Status};
 
 /// Time without a heartbeat after which no operator needs this Job.
 const ABANDONED: Duration = Duration::from_secs(120);
-/// Time after its last failover from which the Job asks to be replaced. The outage is over by then.
-const SPENT: Duration = Duration::from_secs(60);
+/// Time after its last failover or hook from which the Job can be replaced. The outage is over by then, and the results
+/// are in the records.
+const SETTLED: Duration = Duration::from_secs(60);
+/// Age from which the Job asks to be replaced. kube-prometheus fires `KubeJobNotCompleted` after 12 hours.
+const LIFETIME: Duration = Duration::from_secs(10 * 3600);
 /// Time for which the operator can still fetch the last results.
 const LINGER: Duration = Duration::from_secs(1);
 
@@ -39,6 +42,8 @@ struct Lifecycle {
     work: TaskTracker,
     heartbeat_at: Mutex<Instant>,
     failover_ended_at: Mutex<Option<Instant>>,
+    /// End of the last hook, apart from dry runs.
+    hook_ended_at: Mutex<Option<Instant>>,
 }
 
 fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -53,6 +58,7 @@ impl Lifecycle {
             work: TaskTracker::new(),
             heartbeat_at: now.into(),
             failover_ended_at: None.into(),
+            hook_ended_at: None.into(),
         })
     }
 
@@ -62,12 +68,15 @@ impl Lifecycle {
 
     fn heartbeat(&self, Heartbeat { retire }: &Heartbeat) -> Status {
         *lock(&self.heartbeat_at) = Instant::now();
-        if *retire && self.work.close() {
+        // If the leader fails now, the next one learns only from this Job that a hook has run.
+        let is_settled = self.work.is_empty() && lock(&self.hook_ended_at).is_none_or(|at| at.elapsed() >= SETTLED);
+        if *retire && is_settled && self.work.close() {
             tracing::info!("ending, because another waiting Job has replaced this one");
         }
         // Process 1 inherits the daemons that hooks have started. While a hook runs, this could take its exit status.
         while std::process::id() == 1 && self.work.is_empty() && matches!(wait(WaitOptions::NOHANG), Ok(Some(_))) {}
-        let spent = self.work.is_empty() && lock(&self.failover_ended_at).is_some_and(|at| at.elapsed() >= SPENT);
+        let spent = self.started.elapsed() >= LIFETIME
+            || self.work.is_empty() && lock(&self.failover_ended_at).is_some_and(|at| at.elapsed() >= SETTLED);
         Status { now_ms: self.now_ms(), spent, closing: self.work.is_closed(), lacks_program: lacks_program() }
     }
 
@@ -117,5 +126,16 @@ mod tests {
         lifecycle.work.spawn(sleep(ABANDONED * 3));
         assert!(timeout(ABANDONED * 2, lifecycle.ended()).await.is_err());
         assert!(timeout(ABANDONED * 2, lifecycle.ended()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn job_asks_to_be_replaced_before_it_has_run_for_12_hours() {
+        let lifecycle = Lifecycle::new();
+        sleep(Duration::from_secs(3600)).await;
+        assert!(!lifecycle.heartbeat(&Heartbeat { retire: false }).spent);
+        sleep(Duration::from_secs(10 * 3600)).await;
+        let status = lifecycle.heartbeat(&Heartbeat { retire: false });
+        assert!(status.spent && !status.closing, "it takes work until its replacement is ready");
+        assert!(lifecycle.heartbeat(&Heartbeat { retire: true }).closing);
     }
 }

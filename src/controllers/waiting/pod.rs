@@ -5,7 +5,7 @@ use k8s_openapi::{
         batch::v1::{Job, JobSpec},
         core::v1::{Container, PodAffinityTerm, PodTemplateSpec, Volume, WeightedPodAffinityTerm},
     },
-    apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
+    apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement, ObjectMeta},
 };
 
 use super::protocol::PROGRAM_VARIABLE;
@@ -19,6 +19,11 @@ use crate::{
 
 /// Time for which a finished Job and its log are kept, in seconds.
 const KEEP_S: i32 = 86_400;
+/// Time after which Kubernetes ends a Job, in seconds. It ends one whose sidecar still runs when no pool is left in the
+/// namespace. Any other Job is replaced long before.
+const DEADLINE_S: i64 = 7 * 86_400;
+/// The annotation without which the Cluster Autoscaler does not remove a node whose pod has an `emptyDir`.
+const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
 const TLS_FOLDER: &str = "/var/run/baton/control";
 const PROGRAM_FOLDER: &str = "/var/run/baton/program";
 
@@ -51,9 +56,12 @@ pub(crate) fn replace_command(setup: &Setup, template: &mut PodTemplateSpec, arg
 }
 
 /// Returns the Job `name` of a pool. It mounts the Secret of the same name, and avoids the nodes of the pool's other Jobs.
-pub(super) fn job(pool: &str, name: &str, mut template: PodTemplateSpec) -> Job {
+/// The Jobs in `leaving` do not count, or else a replacement could share a node with the only Job that stays.
+pub(super) fn job(pool: &str, name: &str, leaving: &[String], mut template: PodTemplateSpec) -> Job {
     let label = || [(LABEL_WAITING.to_owned(), pool.to_owned())];
-    template.metadata.get_or_insert_default().labels.get_or_insert_default().extend(label());
+    let metadata = template.metadata.get_or_insert_default();
+    metadata.labels.get_or_insert_default().extend(label());
+    metadata.annotations.get_or_insert_default().entry(SAFE_TO_EVICT.to_owned()).or_insert_with(|| true.to_string());
     let pod = template.spec.get_or_insert_default();
     pod.active_deadline_seconds = None;
     pod.volumes.get_or_insert_default().push(secret_volume("baton-control", name));
@@ -61,8 +69,14 @@ pub(super) fn job(pool: &str, name: &str, mut template: PodTemplateSpec) -> Job 
         container.volume_mounts.get_or_insert_default().push(mount("baton-control", TLS_FOLDER, false));
         container.env.get_or_insert_default().push(text("BATON_MANAGER_TLS", TLS_FOLDER));
     }
+    let stays = LabelSelectorRequirement {
+        key: "batch.kubernetes.io/job-name".to_owned(),
+        operator: "NotIn".to_owned(),
+        values: Some(leaving.to_vec()),
+    };
+    let match_expressions = (!leaving.is_empty()).then(|| vec![stays]);
     let pod_affinity_term = PodAffinityTerm {
-        label_selector: Some(LabelSelector { match_labels: Some(label().into()), match_expressions: None }),
+        label_selector: Some(LabelSelector { match_labels: Some(label().into()), match_expressions }),
         topology_key: "kubernetes.io/hostname".to_owned(),
         ..PodAffinityTerm::default()
     };
@@ -72,6 +86,7 @@ pub(super) fn job(pool: &str, name: &str, mut template: PodTemplateSpec) -> Job 
     Job {
         metadata: ObjectMeta { name: Some(name.to_owned()), labels: Some(label().into()), ..ObjectMeta::default() },
         spec: Some(JobSpec {
+            active_deadline_seconds: Some(DEADLINE_S),
             backoff_limit: Some(0),
             ttl_seconds_after_finished: Some(KEEP_S),
             template,

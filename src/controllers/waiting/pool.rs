@@ -9,7 +9,7 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::{
     batch::v1::Job,
-    core::v1::{PodStatus, PodTemplateSpec, Secret},
+    core::v1::{Pod, PodTemplateSpec, Secret},
 };
 use kube::{
     Api, Client, Resource, ResourceExt,
@@ -43,11 +43,13 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 const LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// Time without an answer after which a Job is reported, or replaced if another one answers.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Age from which a Job without a running pod is deleted, in seconds.
+/// Age from which a Job that does not work can be deleted, in seconds. Until then, a failed Job slows its replacement
+/// down. kube-prometheus fires `KubeJobFailed` after 15 minutes.
 const START_S: i64 = 600;
 
 pub(super) struct Controller {
     api: Api<Job>,
+    pods: Api<Pod>,
     secrets: Api<Secret>,
     jobs: Jobs,
     namespace: String,
@@ -86,6 +88,7 @@ impl Controller {
     pub(super) fn new(client: &Client, setup: &Setup, spec: PoolSpec<'_>, id: String) -> Self {
         Self {
             api: Api::namespaced(client.clone(), spec.namespace),
+            pods: Api::namespaced(client.clone(), spec.namespace),
             secrets: Api::namespaced(client.clone(), spec.namespace),
             jobs: Jobs::new(client, setup.clone()),
             namespace: spec.namespace.to_owned(),
@@ -165,18 +168,7 @@ impl Controller {
     async fn reconcile(&mut self) -> Result<(), String> {
         let list = ListParams::default().labels(LABEL_WAITING);
         let all = call("list the waiting Jobs", self.api.list(&list)).await.map_err(|error| jobs::explain(&error))?;
-        for job in all.items.iter().filter(|job| is_unfinished(job)) {
-            if Box::pin(self.is_stuck(job)).await {
-                tracing::warn!(
-                    namespace = self.namespace,
-                    job = job.name_any(),
-                    "deleting a waiting Job that is not ready"
-                );
-                let deleted =
-                    call("delete the Job", self.api.delete(&job.name_any(), &DeleteParams::background())).await;
-                unless(deleted, CallError::is_not_found)?;
-            }
-        }
+        Box::pin(self.delete_useless(&all.items)).await?;
         let own: Vec<_> = all.items.iter().filter(|job| job.labels().get(LABEL_WAITING) == Some(&self.id)).collect();
         self.members.retain(|uid, _| own.iter().any(|job| job.uid().as_ref() == Some(uid) && is_unfinished(job)));
         for job in &own {
@@ -187,19 +179,29 @@ impl Controller {
         Box::pin(self.fill(&own)).await
     }
 
-    /// Checks whether a Job of any pool has no pod that could end it. Silence counts only while another Job answers,
-    /// because this replica's own network may be at fault.
-    async fn is_stuck(&self, job: &Job) -> bool {
-        let member = job.uid().and_then(|uid| self.members.get(&uid));
-        let is_silent = |it: &Member| it.client.is_some() && it.status.is_err() && it.since.elapsed() >= SILENCE;
-        if age_s(job) >= START_S && job.status.as_ref().is_none_or(|status| status.ready < Some(1)) {
-            let pod = self.jobs.newest_pod(&self.namespace, &job.uid().unwrap_or_default()).await;
-            let is_pending = |status: PodStatus| status.phase.as_deref() == Some("Pending");
-            if pod.is_some_and(|pod| pod.ok().and_then(|pod| pod.status).is_none_or(is_pending)) {
-                return true;
-            }
+    /// Deletes this pool's silent Jobs, and the leftovers of all pools in the namespace.
+    async fn delete_useless(&self, all: &[Job]) -> Result<(), String> {
+        let mut pods = None;
+        if all.iter().any(may_be_leftover) {
+            let list = ListParams::default().labels(LABEL_WAITING);
+            pods = call("list the pods of the waiting Jobs", self.pods.list(&list)).await.ok();
         }
-        member.is_some_and(is_silent) && self.members.values().any(Member::is_fresh)
+        let leftover = |job: &Job| pods.as_ref().is_some_and(|pods| is_leftover(job, &pods.items));
+        for job in all.iter().filter(|job| leftover(job) || self.is_silent(job)) {
+            let name = job.name_any();
+            tracing::info!(namespace = self.namespace, job = name, "deleting a waiting Job that does not work");
+            let deleted = call("delete the Job", self.api.delete(&name, &DeleteParams::background())).await;
+            unless(deleted, CallError::is_not_found)?;
+        }
+        Ok(())
+    }
+
+    /// Checks whether a Job has stopped answering. Silence counts only while another Job answers, because this replica's
+    /// own network may be at fault.
+    fn is_silent(&self, job: &Job) -> bool {
+        let member = job.uid().and_then(|uid| self.members.get(&uid)).filter(|_| is_unfinished(job));
+        member.is_some_and(|it| it.client.is_some() && it.status.is_err() && it.since.elapsed() >= SILENCE)
+            && self.members.values().any(Member::is_fresh)
     }
 
     /// Adds a Job to the members, and connects to its pod once that runs.
@@ -242,7 +244,8 @@ impl Controller {
 
     /// Creates the missing Jobs. The more have failed, the longer is the pause after the creation of the last.
     async fn fill(&mut self, own: &[&Job]) -> Result<(), String> {
-        let missing = self.size.saturating_sub(self.members.values().filter(|member| !member.is_leaving()).count());
+        let leaving = Vec::from_iter(self.members.values().filter(|it| it.is_leaving()).map(|it| it.name.clone()));
+        let missing = (self.size + leaving.len()).saturating_sub(self.members.len());
         let failed: Vec<_> = own.iter().filter(|job| matches!(jobs::outcome(job), Outcome::Failed(_))).collect();
         if let Some(last) = failed.iter().min_by_key(|job| age_s(job))
             && missing > 0
@@ -253,7 +256,7 @@ impl Controller {
         let number = |job: &&Job| job.name_any().rsplit('-').next()?.parse::<u32>().ok();
         let first = u64::from(own.iter().filter_map(number).max().unwrap_or_default()) + 1;
         for number in (first..).take(missing) {
-            let job = pod::job(&self.id, &format!("{}-{number}", self.id), self.pod.clone());
+            let job = pod::job(&self.id, &format!("{}-{number}", self.id), &leaving, self.pod.clone());
             let created = call("create the waiting Job", self.api.create(&POST, &job)).await;
             if let Some(job) = unless(created, CallError::is_already_exists)? {
                 tracing::info!(namespace = self.namespace, job = job.name_any(), "created a waiting Job");
@@ -269,6 +272,30 @@ fn unless<T>(result: Result<T, CallError>, is_done: fn(&CallError) -> bool) -> R
     result.map(Some).or_else(|error| if is_done(&error) { Ok(None) } else { Err(jobs::explain(&error)) })
 }
 
+/// Checks the Job's part of [`is_leftover`].
+fn may_be_leftover(job: &Job) -> bool {
+    age_s(job) >= START_S
+        && job.metadata.deletion_timestamp.is_none()
+        && jobs::outcome(job) != Outcome::Succeeded
+        && job.status.as_ref().is_none_or(|status| status.ready < Some(1))
+}
+
+/// Checks whether a Job would never end, or has failed only because its pod was evicted. A Job whose program has failed
+/// stays, so that its log can be read.
+fn is_leftover(job: &Job, pods: &[Pod]) -> bool {
+    let is_useless = |pod: &Pod| {
+        let status = pod.status.clone().unwrap_or_default();
+        if !is_unfinished(job) {
+            return status.conditions.iter().flatten().any(|it| it.type_ == "DisruptionTarget" && it.status == "True");
+        }
+        let mut states = status.container_statuses.iter().flatten().flat_map(|container| &container.state);
+        let has_only_sidecars = diagnostics::exit_code(pod).is_some() && states.any(|state| state.running.is_some());
+        has_only_sidecars || status.phase.is_none_or(|phase| phase == "Pending")
+    };
+    let is_own = |pod: &&Pod| pod.labels().get("batch.kubernetes.io/controller-uid") == job.metadata.uid.as_ref();
+    may_be_leftover(job) && pods.iter().filter(is_own).all(is_useless)
+}
+
 fn is_unfinished(job: &Job) -> bool {
     job.metadata.deletion_timestamp.is_none() && matches!(jobs::outcome(job), Outcome::Pending | Outcome::Running)
 }
@@ -276,3 +303,6 @@ fn is_unfinished(job: &Job) -> bool {
 fn age_s(job: &Job) -> i64 {
     job.creation_timestamp().map_or(0, |created| Timestamp::now().as_second() - created.0.as_second())
 }
+
+#[cfg(test)]
+mod tests;

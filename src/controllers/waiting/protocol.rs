@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::core::model::id::ServerAddr;
 
 /// Raise this with every change. It is a part of a pool's identity, so both sides always have the same version.
-pub(crate) const VERSION: u32 = 3;
+pub(crate) const VERSION: u32 = 4;
 
 pub(crate) const HEARTBEAT: &str = "/heartbeat";
 pub(crate) const FAILOVER: &str = "/failover";
@@ -21,7 +21,7 @@ pub(crate) const LONG_POLL: Duration = Duration::from_millis(300);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Heartbeat {
-    /// Whether the Job must take no more work, and end when it has none.
+    /// Whether the Job must end as soon as it has neither work nor a recent result.
     pub(crate) retire: bool,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Heartbeat {
 pub(crate) struct Status {
     /// The time on the Job's monotonic clock, in milliseconds.
     pub(crate) now_ms: u64,
-    /// Whether the Job has executed failovers and has been idle for a while, so that it is due to be replaced.
+    /// Whether the Job is due to be replaced, because it is old, or has executed failovers and has been idle for a while.
     pub(crate) spent: bool,
     /// Whether the Job takes no more work.
     pub(crate) closing: bool,

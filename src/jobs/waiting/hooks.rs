@@ -53,7 +53,15 @@ impl Attempts {
         let (sender, progress) = watch::channel(Progress::Running);
         known.push_back((id, Instant::now(), progress.clone()));
         drop(known);
-        work.spawn(async move { sender.send_replace(process::run(command).await) });
+        let (lifecycle, is_dry_run) =
+            (Arc::clone(&self.lifecycle), command.env.iter().any(|(name, _)| name == "BATON_DRY_RUN"));
+        work.spawn(async move {
+            let result = process::run(command).await;
+            if !is_dry_run {
+                *lock(&lifecycle.hook_ended_at) = Some(Instant::now());
+            }
+            sender.send_replace(result)
+        });
         Some(progress)
     }
 }
@@ -61,7 +69,7 @@ impl Attempts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::waiting::protocol::Command;
+    use crate::controllers::waiting::protocol::{Command, Heartbeat};
 
     const MINUTE: Duration = Duration::from_secs(60);
 
@@ -83,6 +91,18 @@ mod tests {
         for script in ["echo first", "echo second"] {
             assert_eq!(attempts.poll(attempt("a", script, |_| {}), MINUTE).await, Progress::Succeeded("first".into()));
         }
+    }
+
+    #[tokio::test]
+    async fn replaced_job_keeps_a_new_result_for_the_next_leader() {
+        let (real, dry) = (attempts(), attempts());
+        let retires = |attempts: &Attempts| attempts.lifecycle.heartbeat(&Heartbeat { retire: true }).closing;
+        real.poll(attempt("a", "true", |_| {}), MINUTE).await;
+        dry.poll(attempt("a", "true", |it| it.env.push(("BATON_DRY_RUN".into(), "true".into()))), MINUTE).await;
+        assert_eq!((retires(&real), retires(&dry)), (false, true));
+        tokio::time::pause();
+        tokio::time::advance(MINUTE).await;
+        assert!(retires(&real));
     }
 
     #[tokio::test]
