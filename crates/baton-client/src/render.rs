@@ -5,6 +5,7 @@
 pub mod backups;
 pub mod cluster;
 pub mod gitops;
+pub mod health;
 pub mod history;
 #[doc(hidden)]
 pub mod instances;
