@@ -270,9 +270,9 @@ async fn probes_stay_out_of_the_slow_log_and_the_digests(series: Series) {
     let mut watched = Watched::start(server.addr(), options(), pace(100));
     let digests = "SELECT IFNULL(SUM(COUNT_STAR), 0) FROM performance_schema.events_statements_summary_by_digest \
         WHERE DIGEST_TEXT LIKE 'DO `SLEEP`%' OR DIGEST_TEXT LIKE 'SHOW % STATUS%'";
-    // A test connection takes a probe too.
-    let newest = "SELECT IFNULL(MAX(PROCESSLIST_ID), 0) FROM performance_schema.session_connect_attrs \
-        WHERE ATTR_VALUE = 'baton/act'";
+    // A test connection takes a probe too, and then sets this variable.
+    let newest = "SELECT IFNULL(MAX(THREAD_ID), 0) FROM performance_schema.user_variables_by_thread \
+        WHERE VARIABLE_NAME = 'baton_epoch'";
     let (mut counts, mut last) = (Vec::new(), "0".to_owned());
     let tested = async || {
         watched.next().await.unwrap();
@@ -281,7 +281,7 @@ async fn probes_stay_out_of_the_slow_log_and_the_digests(series: Series) {
         }
         equal(&counts.len(), &3)
     };
-    Wait::new("three test connections", Duration::from_secs(120)).until(tested).await.unwrap();
+    Wait::new("three test connections", Duration::from_secs(60)).every(Duration::ZERO).until(tested).await.unwrap();
     assert!(counts[1] != "0" && counts[1] == counts[2], "{counts:?}");
     let slow = "SELECT sql_text FROM mysql.slow_log \
         WHERE CONVERT(sql_text USING utf8mb4) REGEXP '^(DO SLEEP|SHOW|SELECT CHANNEL_NAME)'";
@@ -307,15 +307,15 @@ async fn probes_and_test_connections_succeed_if_the_instrumentation_stays_on() {
     for (user, failures) in [("few", "1"), ("baton", "2")] {
         let mut watched = Watched::start(server.addr(), Reach { operator: account(user), ..options() }, pace(100));
         let idle = format!(
-            "SELECT COUNT(*) FROM performance_schema.threads JOIN performance_schema.session_connect_attrs \
-             USING (PROCESSLIST_ID) WHERE ATTR_VALUE = 'baton/act' AND PROCESSLIST_USER = '{user}' \
+            "SELECT COUNT(*) FROM performance_schema.threads JOIN performance_schema.user_variables_by_thread \
+             USING (THREAD_ID) WHERE VARIABLE_NAME = 'baton_epoch' AND PROCESSLIST_USER = '{user}' \
              AND PROCESSLIST_COMMAND = 'Sleep' AND PROCESSLIST_TIME >= 2"
         );
         let tested = async || {
             assert_eq!(watched.next().await.unwrap().refuses_new, None);
             equal(&server.value(&idle).await.unwrap(), "2")
         };
-        Wait::new("two test connections", Duration::from_secs(120)).until(tested).await.unwrap();
+        Wait::new("two test connections", Duration::from_secs(60)).every(Duration::ZERO).until(tested).await.unwrap();
         let failed = "SELECT SUM_ERRORS FROM performance_schema.events_statements_summary_global_by_event_name \
             WHERE EVENT_NAME = 'statement/sql/update'";
         assert_eq!(server.value(failed).await.unwrap(), failures, "only the first test connection tries");

@@ -21,6 +21,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum packet size, in bytes.
 pub const PACKET_MAX: usize = 16 << 20;
 
+/// The name by which the manager's sessions identify themselves.
+const PROGRAM: &str = "baton/instance";
+
 /// The socket and the account of a local server.
 #[derive(Debug, Clone)]
 pub struct Login {
@@ -118,10 +121,10 @@ pub struct Sql(Conn);
 impl Sql {
     /// Connects, and prepares the session.
     pub async fn connect(login: &Login) -> Result<Self, SqlError> {
-        let options = login.options("baton/instance").max_allowed_packet(Some(PACKET_MAX));
+        let options = login.options(PROGRAM).max_allowed_packet(Some(PACKET_MAX));
         let mut sql = Self(within(TIMEOUT, async { Ok(Conn::new(options).await?) }).await?);
         sql.execute(&dialect::prepare(OLDEST)).await?;
-        match sql.execute(dialect::probe::NEVER_SLOW).await {
+        match sql.execute(&dialect::probe::never_slow(PROGRAM)).await {
             Err(error) if error.code.is_none() => Err(error),
             _ => Ok(sql),
         }

@@ -182,7 +182,7 @@ impl Session {
         timeout(limit, connect).await.unwrap_or_else(|_| Err(SessionError::silent("the connection attempt", budget_ms)))
     }
 
-    async fn prepare(mut conn: Conn, tls: bool) -> Result<Self, SessionError> {
+    async fn prepare(mut conn: Conn, tls: bool, program: &str) -> Result<Self, SessionError> {
         let row: Option<Row> = conn.query_first(dialect::VERSION).await.map_err(SessionError::from)?;
         let row = row.as_ref().map(rows::Named);
         let text = row.as_ref().and_then(|row| row.text(&["version"])).unwrap_or_default();
@@ -202,7 +202,8 @@ impl Session {
             marked: None,
         };
         let queried_at = Instant::now();
-        match session.run_all(&format!("{}; {}", dialect::prepare(version), dialect::probe::NEVER_SLOW), 5).await {
+        let text = format!("{}; {}", dialect::prepare(version), dialect::probe::never_slow(program));
+        match session.run_all(&text, 5).await {
             Err(error) if error.answered < 3 || error.code.is_none() => return Err(error),
             _ => {}
         }
@@ -499,12 +500,12 @@ impl Target<'_> {
                 other => {
                     let conn = other?;
                     tls.had_tls.lock().insert(self.addr.clone());
-                    return Ok(Session { resolved, ..Session::prepare(conn, true).await? });
+                    return Ok(Session { resolved, ..Session::prepare(conn, true, self.program).await? });
                 }
             }
         }
         let conn = Conn::new(self.builder(account, false)).await.map_err(SessionError::from)?;
-        Ok(Session { tls_fallback, resolved, ..Session::prepare(conn, false).await? })
+        Ok(Session { tls_fallback, resolved, ..Session::prepare(conn, false, self.program).await? })
     }
 
     /// Builds the driver's options. The driver gets the resolved IP addresses and does no DNS lookup. The host name is

@@ -1,27 +1,33 @@
 //! Builds the SQL of a probe: a batch of statements that takes one round trip and returns one result set per statement.
 
-use super::{canary, instance::accounts::MANAGER, promotion, replica, seconds};
+use super::{canary, instance::accounts::MANAGER, promotion, quote, replica, seconds};
 use baton_core::model::version::{Flavor, Version};
 
-/// Keeps a session's statements out of the slow log and of `Slow_queries`. The first statement covers the pause between
-/// probes, and the second `log_queries_not_using_indexes`. Only the second needs a privilege, from MySQL 8.0 on, so its
-/// failure must be ignored.
-pub(crate) const NEVER_SLOW: &str =
-    "SET SESSION long_query_time = 31536000; SET SESSION min_examined_row_limit = 4294967295";
+/// Builds two statements that keep a session out of the slow log and of `Slow_queries`. The first covers the pause
+/// between probes, and the second `log_queries_not_using_indexes`. Only the second needs a privilege, from MySQL 8.0 on,
+/// so its failure must be ignored.
+///
+/// The first also stores `program` for [`uninstrument`]. The connection attribute is lost on TLS connections.
+pub(crate) fn never_slow(program: &str) -> String {
+    format!(
+        "SET @baton_program = {}, SESSION long_query_time = 31536000; SET SESSION min_examined_row_limit = 4294967295",
+        quote(program)
+    )
+}
 
 /// Builds the statement that keeps the current session, and those in which the operator and the instance manager poll,
 /// out of the statistics of `performance_schema`. Their locks, states and user variables stay visible.
 ///
 /// The statement waits for the global read lock, and for a pending `SET GLOBAL read_only`, so it must not be part of a
 /// probe. The write canary stays instrumented, because [`Part::Commits`] counts its writes to the binary log. Any
-/// client can choose its `program_name`, so the user is compared too.
+/// client can set `@baton_program`, so the user is compared too.
 pub(crate) fn uninstrument() -> String {
     format!(
         "UPDATE /*+ SET_VAR(lock_wait_timeout = 1) */ performance_schema.threads t SET INSTRUMENTED = 'NO' \
          WHERE INSTRUMENTED = 'YES' AND PROCESSLIST_USER IN (SUBSTRING_INDEX(CURRENT_USER(), '@', 1), '{MANAGER}') \
-         AND (PROCESSLIST_ID = CONNECTION_ID() OR EXISTS (SELECT 1 FROM performance_schema.session_connect_attrs c \
-         WHERE c.PROCESSLIST_ID = t.PROCESSLIST_ID AND c.ATTR_NAME = 'program_name' \
-         AND c.ATTR_VALUE IN ('baton/watch', 'baton/survey', 'baton/queries', 'baton/archive', 'baton/instance')))"
+         AND (PROCESSLIST_ID = CONNECTION_ID() OR EXISTS (SELECT 1 FROM performance_schema.user_variables_by_thread v \
+         WHERE v.THREAD_ID = t.THREAD_ID AND v.VARIABLE_NAME = 'baton_program' \
+         AND v.VARIABLE_VALUE IN ('baton/watch', 'baton/survey', 'baton/queries', 'baton/archive', 'baton/instance')))"
     )
 }
 
