@@ -243,6 +243,7 @@ async fn run_replica(
         .with_nodes(settings.nodes)
         .with_switch(recoveries.clone())
         .with_shards(shards.clone());
+    metrics.export_health(controller.clusters())?;
     let (events, publishing) = Events::new(&client, &identity);
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
     let mut publishing = spawn(join(publishing, sending).map(|((), ())| ()));

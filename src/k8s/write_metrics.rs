@@ -17,7 +17,7 @@ use crate::{
     engine::{clock::SystemClock, ports::Clock},
     telemetry::{
         event::{Event, api::ApiWritten, leadership::LeaseWritten},
-        metrics::{Metrics, WriteOutcome},
+        metrics::{Metrics, OTHER_KIND, WRITTEN_KINDS, WriteOutcome},
     },
 };
 
@@ -128,16 +128,8 @@ impl Drop for Write {
 fn kind_and_name(path: &str) -> (&'static str, String) {
     let mut segments = path.split('/').skip_while(|segment| *segment != "namespaces").skip(1);
     let (namespace, plural, name) = (segments.next(), segments.next(), segments.next());
-    let kind = match plural {
-        Some("mysqlclusters") => "MysqlCluster",
-        Some("mysqlfailovers") => "MysqlFailover",
-        Some("services") => "Service",
-        Some("endpointslices") => "EndpointSlice",
-        Some("events") => "Event",
-        Some("jobs") => "Job",
-        Some("leases") => "Lease",
-        _ => "Other",
-    };
+    let known = WRITTEN_KINDS.into_iter().chain([("leases", "Lease")]).find(|(known, _)| plural == Some(*known));
+    let kind = known.map_or(OTHER_KIND, |(_, kind)| kind);
     (kind, format!("{}/{}", namespace.unwrap_or_default(), name.unwrap_or_default()))
 }
 

@@ -3,12 +3,16 @@
 //! Names start with `baton_` and end with their base unit. Label values are bounded: they are names of clusters
 //! and instances or constants from the code, and never addresses, messages or text from a server. The series of a
 //! cluster are removed when the cluster is deleted ([`Metrics::forget`]).
+//!
+//! Counters and histograms start at zero. Prometheus sees no increase in a series that first appears with the value 1.
 
 mod backups;
+mod health;
 mod instances;
 mod leadership;
 mod per_cluster;
 pub(crate) mod proxies;
+mod recoveries;
 mod standby;
 
 use backups::BackupMetrics;
@@ -17,7 +21,9 @@ use leadership::LeadershipMetrics;
 use per_cluster::PerCluster;
 use prometheus::{
     HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder, core::Collector,
+    proto::Metric,
 };
+use recoveries::RecoveryMetrics;
 use standby::StandbyMetrics;
 
 use crate::core::{
@@ -40,10 +46,26 @@ pub enum MetricsError {
 
 /// Histogram buckets for probes in seconds, from a loopback round trip to the longest probe timeout.
 const PROBE_BUCKETS_S: [f64; 12] = [0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0];
-/// Histogram buckets for recovery phases and steps, in seconds. The target for all phases together is one second.
-const PHASE_BUCKETS_S: [f64; 12] = [0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 30.0, 120.0];
 /// Histogram buckets for API server requests, in seconds.
 const REQUEST_BUCKETS_S: [f64; 10] = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 5.0];
+
+/// The kinds of probe failure.
+const FAILURE_KINDS: [FailureKind; 8] = {
+    use FailureKind::{Address, Credentials, NotMysql, Refused, Saturated, Silent, Statement, Tls};
+    [Refused, Silent, Credentials, Saturated, Tls, NotMysql, Address, Statement]
+};
+
+/// The resources whose writes are counted separately, each with its kind.
+pub(crate) const WRITTEN_KINDS: [(&str, &str); 6] = [
+    ("mysqlclusters", "MysqlCluster"),
+    ("mysqlfailovers", "MysqlFailover"),
+    ("services", "Service"),
+    ("endpointslices", "EndpointSlice"),
+    ("events", "Event"),
+    ("jobs", "Job"),
+];
+/// The kind under which all other writes are counted.
+pub(crate) const OTHER_KIND: &str = "Other";
 
 /// Path of the cgroup v2 file with the container's memory limit.
 const MEMORY_LIMIT: &str = "/sys/fs/cgroup/memory.max";
@@ -96,6 +118,8 @@ pub enum WriteOutcome {
 }
 
 impl WriteOutcome {
+    const ALL: [Self; 4] = [Self::Applied, Self::Conflict, Self::Refused, Self::Failed];
+
     /// Returns the value for metric labels and log fields.
     #[must_use]
     pub fn label(self) -> &'static str {
@@ -123,8 +147,7 @@ pub struct Metrics {
     recoveries: PerCluster<IntCounterVec>,
     hooks: PerCluster<IntCounterVec>,
     routes: PerCluster<IntCounterVec>,
-    recovery_phase: HistogramVec,
-    recovery_step: HistogramVec,
+    durations: RecoveryMetrics,
     leadership: LeadershipMetrics,
     api_write: HistogramVec,
     traces_lost: IntCounter,
@@ -190,20 +213,9 @@ impl Metrics {
             )?
             .into(),
             hooks: counter(add, "baton_hooks_total", "Finished hook runs.", &["cluster", "outcome"])?.into(),
-            recovery_phase: phase_histogram(
-                add,
-                "baton_recovery_phase_seconds",
-                "Duration of a recovery phase.",
-                "phase",
-            )?,
-            recovery_step: phase_histogram(add, "baton_recovery_step_seconds", "Duration of a recovery step.", "step")?,
+            durations: RecoveryMetrics::new(add)?,
             leadership: LeadershipMetrics::new(add)?,
-            api_write: request_histogram(
-                add,
-                "baton_api_write_seconds",
-                "Duration of writes to the API server, except Leases.",
-                &["kind", "outcome"],
-            )?,
+            api_write: api_write_histogram(add)?,
             traces_lost: registered(
                 add,
                 IntCounter::new("baton_traces_lost_total", "Recovery traces that were not exported.")?,
@@ -236,9 +248,12 @@ impl Metrics {
         }
     }
 
-    /// Initializes the counters of `cluster` to zero. Otherwise a series would first appear with the value 1, and
-    /// Prometheus would not see that as an increase.
+    /// Initializes the counters of `cluster` to zero.
     pub fn serving(&self, cluster: &ClusterKey) {
+        self.probe_duration.with(cluster, &[]);
+        for kind in FAILURE_KINDS {
+            self.probe_failures.with(cluster, &[kind.reason()]);
+        }
         for outcome in RecoveryOutcome::ALL {
             self.recoveries.with(cluster, &[outcome.label()]);
         }
@@ -273,16 +288,6 @@ impl Metrics {
             Some(lag_s) => self.replica_lag.with(cluster, &[]).set(i64::try_from(lag_s).unwrap_or(i64::MAX)),
             None => self.replica_lag.forget(cluster),
         }
-    }
-
-    /// Records the time that a recovery spent in `phase`.
-    pub fn recovery_phase(&self, phase: Phase, took_ms: u64) {
-        self.recovery_phase.with_label_values(&[phase_name(phase)]).observe(seconds(took_ms));
-    }
-
-    /// Records the duration of a recovery step. `step` is the name of the action.
-    pub fn recovery_step(&self, step: &str, took_ms: u64) {
-        self.recovery_step.with_label_values(&[step]).observe(seconds(took_ms));
     }
 
     /// Counts a finished recovery of `cluster`.
@@ -324,6 +329,7 @@ impl Metrics {
         self.recoveries.forget(cluster);
         self.hooks.forget(cluster);
         self.routes.forget(cluster);
+        self.leadership.clusters.forget(cluster);
     }
 
     /// Encodes all metrics in the Prometheus text format.
@@ -331,8 +337,21 @@ impl Metrics {
     /// # Errors
     /// [`MetricsError`], which indicates a bug in Baton.
     pub fn text(&self) -> Result<String, MetricsError> {
-        Ok(TextEncoder::new().encode_to_string(&self.registry.gather())?)
+        let mut families = self.registry.gather();
+        families.iter_mut().flat_map(|family| family.mut_metric().iter_mut()).for_each(copy_cluster_label);
+        Ok(TextEncoder::new().encode_to_string(&families)?)
     }
+}
+
+/// Repeats the label `cluster` as `mysql_cluster`. Many Prometheus installations overwrite the former with the name of
+/// the Kubernetes cluster.
+fn copy_cluster_label(series: &mut Metric) {
+    let mut labels = series.take_label();
+    if let Some(mut copy) = labels.iter().find(|label| label.name() == "cluster").cloned() {
+        copy.set_name("mysql_cluster".to_owned());
+        labels.push(copy);
+    }
+    series.set_label(labels);
 }
 
 fn succeeded_label(succeeded: bool) -> &'static str {
@@ -369,14 +388,15 @@ fn per_cluster_histogram(registry: &Registry) -> Result<PerCluster<HistogramVec>
     Ok(registered(registry, HistogramVec::new(opts, &["cluster"])?)?.into())
 }
 
-fn phase_histogram(
-    registry: &Registry,
-    name: &str,
-    help: &str,
-    label: &str,
-) -> Result<HistogramVec, prometheus::Error> {
-    let opts = HistogramOpts::new(name, help).buckets(PHASE_BUCKETS_S.to_vec());
-    registered(registry, HistogramVec::new(opts, &[label])?)
+fn api_write_histogram(registry: &Registry) -> Result<HistogramVec, prometheus::Error> {
+    let help = "Duration of writes to the API server, except Leases.";
+    let family = request_histogram(registry, "baton_api_write_seconds", help, &["kind", "outcome"])?;
+    for kind in WRITTEN_KINDS.map(|(_, kind)| kind).into_iter().chain([OTHER_KIND]) {
+        for outcome in WriteOutcome::ALL {
+            family.with_label_values(&[kind, outcome.label()]);
+        }
+    }
+    Ok(family)
 }
 
 fn request_histogram(

@@ -23,6 +23,19 @@ pub enum RenderError {
 /// Default base URL of the runbook links: the `docs` directory of this repository.
 pub const RUNBOOKS: &str = "docs";
 
+/// Expands the two abbreviations in the queries of alerts and panels.
+///
+/// `@id` stands for the labels that identify a MysqlCluster. `cluster` is either equal to `mysql_cluster`, or has been
+/// overwritten with the name of the Kubernetes cluster. It then separates equally named clusters, such as the two sides
+/// of a standby.
+///
+/// `@leader`, after a selector, drops the series of standby operator replicas while the cluster has a leader. A standby
+/// runs no hooks and may not reach every server, and its observations decide nothing.
+fn expand(query: &str) -> String {
+    let leader = "unless on (@id, job, instance) (baton_cluster_leader == 0 and on (@id) baton_cluster_leader == 1)";
+    query.replace("@leader", leader).replace("@id", "cluster, mysql_cluster")
+}
+
 /// Renders the alerts as a Prometheus rule file. `runbooks` is the base URL of the runbook links.
 ///
 /// # Errors

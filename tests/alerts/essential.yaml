@@ -1,24 +1,90 @@
 # The essential alerts: `dev/alerts.sh`.
-rule_files: [../../charts/baton/files/alerts-essential.yaml]
+rule_files: [rules/alerts-essential.yaml]
 evaluation_interval: 1m
 tests:
-  - name: each endangered cluster has one alert, and an asynchronous or recovered one has none
+  - name: each critical or major risk fires one alert
     interval: 1m
     input_series:
-      - { series: 'baton_analysis{cluster="dead",code="DeadPrimary"}', values: '1x10' }
-      - { series: 'baton_cluster_condition{cluster="dead",type="Ready"}', values: '0x10' }
-      - { series: 'baton_analysis{cluster="locked",code="LockedSemiSyncPrimary"}', values: '1x10' }
-      - { series: 'baton_cluster_condition{cluster="denied",type="Ready"}', values: '0x10' }
-      - { series: 'baton_analysis{cluster="errant",code="ErrantTransactions"}', values: '1x10' }
-      - { series: 'baton_cluster_condition{cluster="fell-back",type="Durable"}', values: '1 0x9' }
-      - { series: 'baton_cluster_condition{cluster="asynchronous",type="Durable"}', values: '0x10' }
-      - { series: 'baton_analysis{cluster="recovered",code="DeadPrimary"}', values: '0x7 1 0 0' }
+      - { series: 'baton_cluster_health{mysql_cluster="dead",level="critical",risk="NoWrites",code="DeadPrimary",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="dead",level="critical",risk="NoWrites",code="DeadPrimary",instance="b"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="split",level="critical",risk="TwoPrimaries",code="TwoWritable",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="full",level="critical",risk="NoConnections",code="Saturated",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="denied",level="critical",risk="NoWrites",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="sides",level="critical",risk="TwoPrimaries",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="rejected",level="major",risk="NotManaged",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="alone",level="major",risk="NoFailover",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="alone",level="major",risk="NoFailover",instance="b"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="cooldown",level="major",risk="FailoverAtRisk",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="fell-back",level="major",risk="DataAtRisk",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="errant",level="major",risk="Diverging",code="ErrantTransactions",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="disk",level="major",risk="VolumeFull",code="DiskFull",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="disk",level="major",risk="VolumeFull",code="DiskFull",instance="b"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="archive",level="major",risk="ArchiveStalled",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="late",level="major",risk="BackupLate",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="tested",level="major",risk="RestoreTestFailed",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="behind",level="major",risk="StandbyNotReady",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="new",level="major",risk="CreationBlocked",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="route",level="major",risk="SpecNotApplied",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="broken",level="major",risk="Degraded",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_condition{mysql_cluster="rejected",type="Ready",instance="a"}', values: '0x70' }
     promql_expr_test:
-      - expr: count by (cluster, alertname) (ALERTS{alertstate="firing",cluster!=""})
-        eval_time: 9m
+      - expr: count by (mysql_cluster, alertname) (ALERTS{alertstate="firing",mysql_cluster!=""})
+        eval_time: 65m
         exp_samples:
-          - { labels: '{cluster="dead", alertname="BatonCriticalProblem"}', value: 1 }
-          - { labels: '{cluster="locked", alertname="BatonCriticalProblem"}', value: 1 }
-          - { labels: '{cluster="denied", alertname="BatonClusterNotReady"}', value: 1 }
-          - { labels: '{cluster="errant", alertname="BatonDataAtRisk"}', value: 1 }
-          - { labels: '{cluster="fell-back", alertname="BatonDataAtRisk"}', value: 1 }
+          - { labels: '{mysql_cluster="dead", alertname="BatonCriticalProblem"}', value: 1 }
+          - { labels: '{mysql_cluster="split", alertname="BatonCriticalProblem"}', value: 1 }
+          - { labels: '{mysql_cluster="full", alertname="BatonCriticalProblem"}', value: 1 }
+          - { labels: '{mysql_cluster="denied", alertname="BatonClusterNotReady"}', value: 1 }
+          - { labels: '{mysql_cluster="sides", alertname="BatonBothSidesWritable"}', value: 1 }
+          - { labels: '{mysql_cluster="rejected", alertname="BatonClusterDegraded"}', value: 1 }
+          - { labels: '{mysql_cluster="alone", alertname="BatonNotFailoverReady"}', value: 1 }
+          - { labels: '{mysql_cluster="cooldown", alertname="BatonNotFailoverReady"}', value: 1 }
+          - { labels: '{mysql_cluster="fell-back", alertname="BatonDataAtRisk"}', value: 1 }
+          - { labels: '{mysql_cluster="errant", alertname="BatonDataAtRisk"}', value: 1 }
+          - { labels: '{mysql_cluster="disk", alertname="BatonVolumeNearlyFull"}', value: 1 }
+          - { labels: '{mysql_cluster="archive", alertname="BatonArchiveStalled"}', value: 1 }
+          - { labels: '{mysql_cluster="late", alertname="BatonBackupLate"}', value: 1 }
+          - { labels: '{mysql_cluster="tested", alertname="BatonRestoreTestFailed"}', value: 1 }
+          - { labels: '{mysql_cluster="behind", alertname="BatonStandbyNotReady"}', value: 1 }
+          - { labels: '{mysql_cluster="new", alertname="BatonClusterDegraded"}', value: 1 }
+          - { labels: '{mysql_cluster="route", alertname="BatonClusterDegraded"}', value: 1 }
+          - { labels: '{mysql_cluster="broken", alertname="BatonClusterDegraded"}', value: 1 }
+
+  - name: a choice, a warning or a short problem fires none, and a status that cannot be written hides no outage
+    interval: 1m
+    input_series:
+      - { series: 'baton_cluster_health{mysql_cluster="well",level="healthy",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="well",level="healthy",instance="b"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{mysql_cluster="well",type="Durable",instance="a"}', values: '0x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="paused",level="failover off",risk="FailoverOff",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="paused",level="failover off",risk="FailoverOff",instance="b"}', values: '1x30' }
+      - { series: 'baton_cluster_condition{mysql_cluster="paused",type="FailoverReady",instance="a"}', values: '0x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="replica",level="warning",risk="ReplicaDown",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="replica",level="warning",risk="ReplicaDown",instance="b"}', values: '1x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="recovered",level="critical",risk="NoWrites",code="DeadPrimary",instance="a"}', values: '_x19 1 stale' }
+      - { series: 'baton_cluster_health{mysql_cluster="recovered",level="critical",risk="NoWrites",code="DeadPrimary",instance="b"}', values: '_x19 1 stale' }
+      - { series: 'baton_cluster_health{mysql_cluster="updated",level="major",risk="NoFailover",instance="a"}', values: '_x15 1x15' }
+      - { series: 'baton_cluster_health{mysql_cluster="updated",level="major",risk="NoFailover",instance="b"}', values: '_x15 1x15' }
+      - { series: 'baton_cluster_health{mysql_cluster="stale",level="healthy",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="stale",level="healthy",instance="b"}', values: '1x30' }
+      - { series: 'baton_cluster_leader{mysql_cluster="stale",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_leader{mysql_cluster="stale",instance="b"}', values: '0x30' }
+      - { series: 'baton_cluster_condition{mysql_cluster="stale",type="Ready",instance="a"}', values: '0x30' }
+    promql_expr_test:
+      - expr: count by (mysql_cluster, alertname) (ALERTS{alertstate="firing",mysql_cluster!=""})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{mysql_cluster="stale", alertname="BatonClusterNotReady"}', value: 1 }
+
+  - name: a change of the leader interrupts no alert
+    interval: 1m
+    input_series:
+      - { series: 'baton_cluster_health{mysql_cluster="late",level="major",risk="BackupLate",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_health{mysql_cluster="late",level="major",risk="BackupLate",instance="b"}', values: '1x70' }
+      - { series: 'baton_cluster_leader{mysql_cluster="late",instance="a"}', values: '1x30 0x40' }
+      - { series: 'baton_cluster_leader{mysql_cluster="late",instance="b"}', values: '0x31 1x39' }
+    promql_expr_test:
+      - expr: count by (mysql_cluster, alertname) (ALERTS{alertstate="firing",mysql_cluster!=""})
+        eval_time: 61m
+        exp_samples:
+          - { labels: '{mysql_cluster="late", alertname="BatonBackupLate"}', value: 1 }

@@ -1,5 +1,5 @@
 # When alerts about the operator fire: `dev/alerts.sh`. Each query is answered with all that fire at that moment.
-rule_files: [../../charts/baton/files/alerts.yaml]
+rule_files: [rules/alerts.yaml]
 evaluation_interval: 15s
 tests:
   - name: two replicas of which one leads are well, also while leadership is handed over
@@ -13,7 +13,7 @@ tests:
       - { series: 'baton_lease_renewal_seconds_bucket{job="baton",instance="a",outcome="applied",le="0.5"}', values: '0+38x200' }
       - { series: 'process_resident_memory_bytes{job="baton",instance="a"}', values: '40000000x200' }
       - { series: 'baton_memory_limit_bytes{job="baton",instance="a"}', values: '268435456x200' }
-      - { series: 'baton_cluster_condition{job="baton",instance="a",cluster="prod/shop",type="Ready"}', values: '1x200' }
+      - { series: 'baton_cluster_condition{job="baton",instance="a",mysql_cluster="prod/shop",type="Ready"}', values: '1x200' }
       - { series: 'baton_api_write_seconds_count{job="baton",instance="a",kind="MysqlCluster",outcome="applied"}', values: '7x200' }
     promql_expr_test:
       - { expr: 'ALERTS', eval_time: 4m, exp_samples: [] }
@@ -64,9 +64,9 @@ tests:
     interval: 15s
     input_series:
       - { series: 'baton_build_info{job="baton",instance="a"}', values: '1x20' }
-      - { series: 'baton_analysis{job="baton",instance="a",cluster="prod/a",code="OperatorIsolated"}', values: '3x20' }
-      - { series: 'baton_analysis{job="baton",instance="a",cluster="prod/b",code="OperatorIsolated"}', values: '3x20' }
-      - { series: 'baton_analysis{job="baton",instance="a",cluster="prod/c",code="OperatorIsolated"}', values: '3x20' }
+      - { series: 'baton_analysis{job="baton",instance="a",mysql_cluster="prod/a",code="OperatorIsolated"}', values: '3x20' }
+      - { series: 'baton_analysis{job="baton",instance="a",mysql_cluster="prod/b",code="OperatorIsolated"}', values: '3x20' }
+      - { series: 'baton_analysis{job="baton",instance="a",mysql_cluster="prod/c",code="OperatorIsolated"}', values: '3x20' }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 3m
@@ -84,7 +84,7 @@ tests:
       - { series: 'baton_memory_limit_bytes{job="baton",instance="a"}', values: '268435456x100' }
       - { series: 'baton_lease_renewal_seconds_count{job="baton",instance="a",outcome="applied"}', values: '0+140x100' }
       - { series: 'baton_lease_renewal_seconds_bucket{job="baton",instance="a",outcome="applied",le="0.5"}', values: '0+120x100' }
-      - { series: 'baton_cluster_condition{job="baton",instance="a",cluster="prod/shop",type="Ready"}', values: '1x100' }
+      - { series: 'baton_cluster_condition{job="baton",instance="a",mysql_cluster="prod/shop",type="Ready"}', values: '1x100' }
       - { series: 'baton_api_write_seconds_count{job="baton",instance="a",kind="Service",outcome="applied"}', values: '0+4x100' }
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

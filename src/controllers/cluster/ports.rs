@@ -137,7 +137,7 @@ impl ClusterPorts {
         if let Some(hooks) = &self.hooks {
             hooks.recorded(recovery);
         }
-        self.reporter.written(recovery, &self.metrics, self.clock.now());
+        self.reporter.written(recovery, &self.metrics);
     }
 }
 

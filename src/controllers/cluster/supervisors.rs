@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use baton_client::records::history::ended;
+use baton_client::records::{history::ended, translate::recovery_of};
 use futures::future::join;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -154,8 +154,9 @@ impl Supervisor<'_> {
                         let uneventful = record.is_first_start() && phase == Phase::Succeeded;
                         let outcome = RecoveryOutcome::of(phase).filter(|_| !uneventful);
                         outcome.into_iter().for_each(|outcome| self.shared.metrics.recovered(&key, outcome));
-                        // Only the leader sends the trace, to avoid duplicates.
+                        // Only the leader reports the durations and the trace, to avoid duplicates.
                         if self.shared.leads_cluster(&key) {
+                            recovery_of(record).iter().for_each(|it| self.shared.metrics.recovery_durations(it));
                             self.shared.traces.ended(&key, record, &self.shared.metrics);
                         }
                     }

@@ -1,12 +1,12 @@
 //! Reports the progress of a recovery each time its MysqlFailover record is written. One telemetry event produces the
-//! log line, the metrics and the Kubernetes Events.
+//! log line and the Kubernetes Events.
 
 use std::sync::{Mutex, PoisonError};
 
 use crate::{
     core::{
         failover::recovery::{Phase, Recovery, Timings},
-        model::{id::ClusterKey, time::Mono},
+        model::id::ClusterKey,
     },
     k8s::events::Events,
     telemetry::{
@@ -24,8 +24,8 @@ pub(crate) struct RecoveryReporter {
     key: ClusterKey,
     uid: String,
     events: Events,
-    /// Name and phase of the last reported MysqlFailover, and the time at which it entered that phase.
-    last: Mutex<Option<(String, Phase, Mono)>>,
+    /// Name and phase of the last reported MysqlFailover.
+    last: Mutex<Option<(String, Phase)>>,
     /// Name of the last reported MysqlFailover, and the number of its recovery steps that have been reported.
     steps: Mutex<(String, usize)>,
 }
@@ -35,25 +35,17 @@ impl RecoveryReporter {
         Self { key, uid: uid.to_owned(), events, last: Mutex::new(None), steps: Mutex::default() }
     }
 
-    /// Reports the new steps of a recovery whose MysqlFailover was written at `now`, and its phase if that changed.
-    pub(crate) fn written(&self, recovery: &Recovery, metrics: &Metrics, now: Mono) {
+    /// Reports the new steps of a recovery whose MysqlFailover was written, and its phase if that changed.
+    pub(crate) fn written(&self, recovery: &Recovery, metrics: &Metrics) {
         self.steps(recovery, metrics);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = last.as_ref().filter(|(record, ..)| *record == recovery.record);
-        let before = before.map(|(_, phase, since)| (*phase, *since));
-        if before.is_some_and(|(phase, _)| phase == recovery.phase) {
+        if last.as_ref().is_some_and(|(record, phase)| *record == recovery.record && *phase == recovery.phase) {
             return;
         }
-        *last = Some((recovery.record.clone(), recovery.phase, now));
+        *last = Some((recovery.record.clone(), recovery.phase));
         drop(last);
         let record = recovery.record.as_str();
-        let fact = RecoveryPhase {
-            cluster: &self.key,
-            record,
-            recovery,
-            left: before.map(|(phase, since)| (phase, now.since_ms(since))),
-            at_ms: reached_ms(&recovery.timings),
-        };
+        let fact = RecoveryPhase { cluster: &self.key, record, recovery, at_ms: reached_ms(&recovery.timings) };
         fact.emit(metrics);
         for event in fact.kubernetes() {
             self.events.recovery(&self.key, &self.uid, record, &event);

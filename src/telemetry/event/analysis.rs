@@ -110,6 +110,11 @@ mod tests {
                 }
             ]
         );
-        assert!(metrics.text().unwrap().contains(r#"baton_analysis{cluster="prod/shop",code="DeadPrimary"} 1"#));
+        assert!(
+            metrics
+                .text()
+                .unwrap()
+                .contains(r#"baton_analysis{cluster="prod/shop",code="DeadPrimary",mysql_cluster="prod/shop"} 1"#)
+        );
     }
 }

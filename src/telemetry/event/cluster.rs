@@ -207,7 +207,9 @@ mod tests {
         let conditions =
             [("Writable", "1"), ("FailoverReady", "0"), ("Automatic", "1"), ("Replicating", "-1"), ("Paused", "0")];
         for (kind, value) in conditions {
-            let line = format!(r#"baton_cluster_condition{{cluster="prod/shop",type="{kind}"}} {value}"#);
+            let line = format!(
+                r#"baton_cluster_condition{{cluster="prod/shop",type="{kind}",mysql_cluster="prod/shop"}} {value}"#
+            );
             assert!(text.contains(&line), "{text}");
         }
         ClusterRemoved { cluster: &cluster }.emit(&metrics);
@@ -224,7 +226,10 @@ mod tests {
             event.emit(&metrics);
             let text = metrics.text().unwrap();
             let series: Vec<_> = text.lines().filter(|line| line.contains("prod/shop")).collect();
-            assert_eq!(series, [r#"baton_cluster_condition{cluster="prod/shop",type="Stalled"} 0"#]);
+            assert_eq!(
+                series,
+                [r#"baton_cluster_condition{cluster="prod/shop",type="Stalled",mysql_cluster="prod/shop"} 0"#]
+            );
             assert_eq!(event.kubernetes()[0].type_, EventType::Normal);
         }
     }
@@ -238,7 +243,7 @@ mod tests {
         assert_eq!((published[0].type_, published[0].reason.as_str()), (EventType::Warning, "SecretMissing"));
         let metrics = Metrics::new("1").unwrap();
         event.emit(&metrics);
-        let line = r#"baton_cluster_condition{cluster="prod/shop",type="Stalled"} 1"#;
+        let line = r#"baton_cluster_condition{cluster="prod/shop",type="Stalled",mysql_cluster="prod/shop"} 1"#;
         assert!(metrics.text().unwrap().contains(line));
     }
 }

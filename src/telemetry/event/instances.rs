@@ -190,7 +190,10 @@ mod tests {
     fn series(metrics: &Metrics) -> Vec<String> {
         let text = metrics.text().unwrap();
         let lines = text.lines().filter_map(|line| line.strip_prefix("baton_instance"));
-        lines.map(|line| line.replace(r#"cluster="prod/shop""#, "")).collect()
+        let lines = lines.filter(|line| !(line.starts_with("_steps_total") && line.ends_with(" 0")));
+        lines
+            .map(|line| line.replace(r#",mysql_cluster="prod/shop""#, "").replace(r#"cluster="prod/shop""#, ""))
+            .collect()
     }
 
     #[test]
@@ -230,8 +233,9 @@ mod tests {
         ];
         assert_eq!(series(&metrics), expected);
         first.emit(&metrics);
+        assert!(metrics.text().unwrap().contains(r#"reason="PodDeleted",mysql_cluster="prod/shop"} 0"#));
         InstancesForgotten { cluster: &cluster }.emit(&metrics);
-        assert_eq!(series(&metrics), Vec::<String>::new());
+        assert!(!metrics.text().unwrap().contains("prod/shop"));
     }
 
     #[test]

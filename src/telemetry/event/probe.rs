@@ -103,6 +103,8 @@ mod tests {
         assert_eq!(lines[0]["cluster"], "prod/shop");
         assert_eq!(lines[0]["kind"], "ConnectionRefused");
         let text = metrics.text().unwrap();
-        assert!(text.contains(r#"baton_probe_failures_total{cluster="prod/shop",kind="ConnectionRefused"} 4"#));
+        assert!(text.contains(
+            r#"baton_probe_failures_total{cluster="prod/shop",kind="ConnectionRefused",mysql_cluster="prod/shop"} 4"#
+        ));
     }
 }

@@ -21,8 +21,6 @@ pub struct RecoveryPhase<'a> {
     pub record: &'a str,
     /// State of the recovery, already in the new phase.
     pub recovery: &'a Recovery,
-    /// Previous phase and its duration in milliseconds. `None` if this process has reported no earlier phase.
-    pub left: Option<(Phase, u64)>,
     /// Time since the first sign of the failure, in milliseconds.
     pub at_ms: u64,
 }
@@ -112,12 +110,9 @@ impl RecoveryPhase<'_> {
 }
 
 impl Event for RecoveryPhase<'_> {
-    fn emit(&self, metrics: &Metrics) {
-        let Self { cluster, record: recovery, left, at_ms, .. } = self;
+    fn emit(&self, _: &Metrics) {
+        let Self { cluster, record: recovery, at_ms, .. } = self;
         let (epoch, phase) = (self.recovery.epoch.0, self.recovery.phase);
-        if let Some((phase, took_ms)) = left {
-            metrics.recovery_phase(*phase, *took_ms);
-        }
         let Recovery { old_primary, new_primary, cause: Cause { analysis, server, .. }, message, .. } = self.recovery;
         let new_primary = new_primary.as_ref().map(ToString::to_string);
         let detail = Some(message).filter(|message| !message.is_empty());
@@ -169,9 +164,8 @@ pub struct StepTaken<'a> {
 }
 
 impl Event for StepTaken<'_> {
-    fn emit(&self, metrics: &Metrics) {
+    fn emit(&self, _: &Metrics) {
         let Self { cluster, record: recovery, epoch, step, server, took_ms, .. } = self;
-        metrics.recovery_step(step, *took_ms);
         match self.outcome {
             Outcome::Done => {
                 tracing::info!(%cluster, epoch, recovery, step, %server, took_ms, "recovery step succeeded");
@@ -224,19 +218,14 @@ mod tests {
     }
 
     #[test]
-    fn recovery_phases_are_logged_and_timed() {
+    fn recovery_phases_are_logged() {
         let metrics = Metrics::new("1").unwrap();
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
-        let phases = [
-            (Phase::Pending, None, 90),
-            (Phase::Fencing, Some((Phase::Pending, 20)), 110),
-            (Phase::Writable, Some((Phase::Promoting, 60)), 400),
-            (Phase::Succeeded, Some((Phase::Completing, 2000)), 2500),
-        ];
+        let phases = [(Phase::Pending, 90), (Phase::Fencing, 110), (Phase::Writable, 400), (Phase::Succeeded, 2500)];
         let lines = Lines::of("info", |_| {
-            for (phase, left, at_ms) in phases {
+            for (phase, at_ms) in phases {
                 let recovery = recovery(phase);
-                RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, left, at_ms }.emit(&metrics);
+                RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, at_ms }.emit(&metrics);
             }
         });
         let messages: Vec<_> = lines
@@ -255,8 +244,6 @@ mod tests {
         assert!(
             lines.iter().all(|line| Lines::fields(line, &["cluster", "recovery", "epoch"]) == "prod/shop|shop-5|5")
         );
-        let text = metrics.text().unwrap();
-        assert!(text.contains(r#"baton_recovery_phase_seconds_sum{phase="Promoting"} 0.06"#), "{text}");
     }
 
     #[test]
@@ -264,8 +251,7 @@ mod tests {
         let cluster = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let published = |phase| {
             let recovery = recovery(phase);
-            let event =
-                RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, left: None, at_ms: 1 };
+            let event = RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, at_ms: 1 };
             event.kubernetes().remove(0)
         };
         let failed = published(Phase::Failed);
@@ -289,8 +275,7 @@ mod tests {
         ] {
             let mut recovery = recovery(Phase::Pending);
             analysis.clone_into(&mut recovery.cause.analysis);
-            let event =
-                RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, left: None, at_ms: 1 };
+            let event = RecoveryPhase { cluster: &cluster, record: "shop-5", recovery: &recovery, at_ms: 1 };
             let lines = Lines::of("info", |_| event.emit(&Metrics::new("1").unwrap()));
             assert_eq!(lines[0]["message"], message);
             assert_eq!(event.kubernetes()[0].note, note);
@@ -304,7 +289,7 @@ mod tests {
         (recovery.part, recovery.message) =
             (FailedRole::IntermediatePrimary, "not moved: db-4:3306 (unreachable)".to_owned());
         let record = "shop-relocation-1";
-        let event = RecoveryPhase { cluster: &cluster, record, recovery: &recovery, left: None, at_ms: 1 };
+        let event = RecoveryPhase { cluster: &cluster, record, recovery: &recovery, at_ms: 1 };
         let event = event.kubernetes().remove(0);
         assert_eq!(event.reason, "RelocationSucceeded");
         assert_eq!(
@@ -333,6 +318,5 @@ mod tests {
             Lines::fields(&lines[0], &["message", "cluster", "step", "server", "error"]),
             "recovery step failed|prod/shop|StopReceiver|db-2:3306|timed out"
         );
-        assert!(metrics.text().unwrap().contains(r#"baton_recovery_step_seconds_count{step="StopReceiver"} 1"#));
     }
 }

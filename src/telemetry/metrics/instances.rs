@@ -10,6 +10,20 @@ use crate::{
     telemetry::event::instances::{InstanceSample, InstancesObserved},
 };
 
+/// The reasons of the actions on instances.
+const STEPS: [&str; 10] = [
+    "Bootstrapping",
+    "ClaimDeleted",
+    "ClaimRetained",
+    "Cloning",
+    "Configured",
+    "Copying",
+    "PodCreated",
+    "PodDeleted",
+    "Restoring",
+    "VolumeExpanding",
+];
+
 /// Metric families for `spec.instances`.
 #[derive(Debug)]
 pub(crate) struct InstanceMetrics {
@@ -56,6 +70,9 @@ impl InstanceMetrics {
         let InstancesObserved { cluster, desired, ready, updated, .. } = *observed;
         for (state, count) in [("desired", desired), ("ready", ready), ("updated", updated)] {
             self.counts.with(cluster, &[state]).set(count.into());
+        }
+        for reason in STEPS {
+            self.steps.with(cluster, &[reason]);
         }
         self.stopped.with(cluster, &[]).set(observed.stopped.into());
         self.retained_claims.with(cluster, &[]).set(observed.retained_claims.into());

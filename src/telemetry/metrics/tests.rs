@@ -1,6 +1,16 @@
 //! Tests of the Prometheus text output.
 
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde_json::json;
+use tokio::sync::watch;
+
 use super::*;
+use crate::{
+    core::failover::recovery::{Outcome, StepRecord, Timings},
+    testing::record,
+    v1alpha1::MysqlCluster,
+};
 
 fn key(name: &str) -> ClusterKey {
     ClusterKey { namespace: "prod".to_owned(), name: name.to_owned() }
@@ -21,11 +31,11 @@ fn counts_have_names_units_and_bounded_labels() {
     metrics.leading(true);
     assert_eq!(
         shown(&metrics, "baton_probe_failures_total"),
-        [r#"baton_probe_failures_total{cluster="prod/shop",kind="NoAnswer"} 1"#]
+        [r#"baton_probe_failures_total{cluster="prod/shop",kind="NoAnswer",mysql_cluster="prod/shop"} 1"#]
     );
     assert_eq!(
         shown(&metrics, "baton_probe_duration_seconds_sum"),
-        [r#"baton_probe_duration_seconds_sum{cluster="prod/shop"} 0.503"#]
+        [r#"baton_probe_duration_seconds_sum{cluster="prod/shop",mysql_cluster="prod/shop"} 0.503"#]
     );
     assert_eq!(shown(&metrics, "baton_lease_renewed_t"), ["baton_lease_renewed_timestamp_seconds 1700000000.25"]);
     assert_eq!(shown(&metrics, "baton_leader "), ["baton_leader 1"]);
@@ -48,8 +58,8 @@ fn an_analysis_that_ended_reads_zero_and_two_servers_read_two() {
     assert_eq!(
         shown(&metrics, "baton_analysis"),
         [
-            r#"baton_analysis{cluster="prod/shop",code="DeadPrimary"} 0"#,
-            r#"baton_analysis{cluster="prod/shop",code="DeadReplica"} 2"#,
+            r#"baton_analysis{cluster="prod/shop",code="DeadPrimary",mysql_cluster="prod/shop"} 0"#,
+            r#"baton_analysis{cluster="prod/shop",code="DeadReplica",mysql_cluster="prod/shop"} 2"#,
         ]
     );
 }
@@ -69,28 +79,71 @@ fn removing_a_cluster_removes_only_its_own_series() {
         metrics.recovered(&key, RecoveryOutcome::Succeeded);
         metrics.hook(&key, false);
         metrics.route(&key, true);
+        metrics.leads_cluster(&key, true);
     }
     assert!(metrics.text().unwrap().contains("\"prod/shop\""));
     metrics.forget(&key("shop"));
     let text = metrics.text().unwrap();
     assert!(!text.contains("\"prod/shop\""), "{text}");
-    assert_eq!(shown(&metrics, "baton_cluster_epoch"), [r#"baton_cluster_epoch{cluster="prod/shop2"} 2"#]);
+    assert_eq!(
+        shown(&metrics, "baton_cluster_epoch"),
+        [r#"baton_cluster_epoch{cluster="prod/shop2",mysql_cluster="prod/shop2"} 2"#]
+    );
 }
 
 #[test]
-fn cluster_counters_are_initialized_to_zero() {
-    let metrics = Metrics::new("1").unwrap();
-    metrics.serving(&key("shop"));
-    metrics.hook(&key("shop"), false);
-    assert_eq!(shown(&metrics, r#"baton_hooks_total{cluster="prod/shop",outcome="failed"}"#).len(), 1);
-    for name in ["baton_recoveries_total", "baton_routes_total", "baton_hooks_total"] {
-        let lines = shown(&metrics, name);
-        assert_eq!(
-            lines.iter().filter(|line| line.ends_with(" 0")).count(),
-            if name == "baton_hooks_total" { 1 } else { lines.len() }
-        );
-        assert!(lines.len() >= 2, "{lines:?}");
-    }
+fn first_failover_increases_only_series_that_were_zero() {
+    let (metrics, shop, server) = (Metrics::new("1").unwrap(), key("shop"), "db-1:3306".parse().unwrap());
+    let series = || {
+        let lines = shown(&metrics, "baton_");
+        let pairs = lines.iter().map(|line| line.rsplit_once(' ').unwrap());
+        BTreeMap::from_iter(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())))
+    };
+    metrics.serving(&shop);
+    let before = series();
+    let mut recovery = record::recovery(5, "baton-0", &server);
+    let [detected, recorded, fenced, chosen, writable, completed] = [90, 110, 150, 140, 210, 2210].map(Some);
+    recovery.timings = Timings { detected, recorded, fenced, chosen, writable, routed: None, completed };
+    let step = "StopReceiver".to_owned();
+    recovery.steps = vec![StepRecord { step, server, started_ms: 110, took_ms: 30, outcome: Outcome::Done }];
+    metrics.recovery_durations(&recovery);
+    metrics.probed(&shop, 3);
+    metrics.probe_failed(&shop, FailureKind::Refused);
+    metrics.recovered(&shop, RecoveryOutcome::Succeeded);
+    metrics.hook(&shop, false);
+    metrics.route(&shop, true);
+    metrics.leading(false);
+    metrics.lease_renewal(WriteOutcome::Conflict, 3, 4);
+    metrics.api_write("MysqlFailover", WriteOutcome::Applied, 3);
+    let after = series();
+    assert_eq!(Vec::from_iter(after.keys().filter(|name| !before.contains_key(*name))), [""; 0]);
+    let phases = ["Pending", "Fencing", "Choosing", "Promoting", "Writable", "Completing"];
+    let sum = |phase: &str| after[&format!("baton_recovery_phase_seconds_sum{{phase=\"{phase}\"}}")].as_str();
+    assert_eq!(phases.map(sum), ["0.02", "0.04", "0", "0.06", "2", "0"]);
+    assert_eq!(after[r#"baton_recovery_step_seconds_sum{step="StopReceiver"}"#], "0.03");
+}
+
+#[test]
+fn health_follows_the_stored_status() {
+    let cluster = |archiving: &str, analyses: serde_json::Value| {
+        let condition = |(kind, status): (&str, &str)| json!({ "type": kind, "status": status, "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+        let conditions = [("Ready", "True"), ("FailoverReady", "True"), ("Archiving", archiving)].map(condition);
+        let mut cluster = MysqlCluster::new("shop", serde_json::from_value(json!({})).unwrap());
+        cluster.status = serde_json::from_value(json!({ "conditions": conditions, "analyses": analyses })).unwrap();
+        BTreeMap::from([(key("shop"), Arc::new(cluster))])
+    };
+    let (metrics, (clusters, known)) = (Metrics::new("1").unwrap(), watch::channel(cluster("True", json!([]))));
+    metrics.export_health(known).unwrap();
+    let line =
+        |labels: &str| format!(r#"baton_cluster_health{{cluster="prod/shop",{labels},mysql_cluster="prod/shop"}} 1"#);
+    assert_eq!(shown(&metrics, "baton_cluster_health"), [line(r#"code="",level="healthy",risk="""#)]);
+    let dead = json!([{ "code": "DeadPrimary", "message": "", "since": "2026-01-01T00:00:00Z" }]);
+    clusters.send_replace(cluster("False", dead));
+    let risks =
+        [r#"code="",level="major",risk="ArchiveStalled""#, r#"code="DeadPrimary",level="critical",risk="NoWrites""#];
+    assert_eq!(shown(&metrics, "baton_cluster_health"), risks.map(line));
+    clusters.send_replace(BTreeMap::new());
+    assert_eq!(shown(&metrics, "baton_cluster_health"), [""; 0]);
 }
 
 #[test]

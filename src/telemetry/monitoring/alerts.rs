@@ -1,7 +1,7 @@
 //! Prometheus alerts: one for each analysis code, and additional ones for the operator and for clusters.
 //!
 //! An analysis alert does not fire for a normal failover, because Baton resolves the problem before the alert's `for`
-//! duration has passed. Every operator replica exports series for each cluster, and `max by (cluster)` merges them.
+//! duration has passed. `baton_cluster_health` is the source of the alerts that the essential set shares.
 
 mod essential;
 
@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::expand;
 use crate::core::diagnose::analysis::{Code, Severity};
 
 /// Alert that is not derived from an analysis code. `docs/alerts.md` has a section for each.
@@ -20,7 +21,7 @@ pub struct Alert {
     pub severity: Severity,
     /// Time for which the expression must hold before the alert fires (the rule's `for` field).
     pub hold: &'static str,
-    /// PromQL expression.
+    /// PromQL expression, with the abbreviations `@id` and `@leader`.
     pub expr: &'static str,
     /// Short description of the problem, used as the `summary` annotation.
     pub about: &'static str,
@@ -28,7 +29,8 @@ pub struct Alert {
     pub advice: &'static str,
 }
 
-/// Alerts about the operator itself.
+/// Alerts about the operator itself. Its own series have the label `cluster` only if Prometheus has added it, and it then
+/// separates the installations in several Kubernetes clusters.
 pub const OPERATOR: &[Alert] = &[
     Alert {
         name: "BatonAbsent",
@@ -42,7 +44,7 @@ pub const OPERATOR: &[Alert] = &[
         name: "BatonNoLeader",
         severity: Severity::Critical,
         hold: "1m",
-        expr: "sum by (job, namespace) (baton_leader) < 1",
+        expr: "sum by (cluster, job, namespace) (baton_leader) < 1",
         about: "No operator replica is the leader, so a failed primary will not be replaced.",
         advice: "Check the Kubernetes API server and the operator's Lease.",
     },
@@ -50,7 +52,7 @@ pub const OPERATOR: &[Alert] = &[
         name: "BatonShardWithoutLeader",
         severity: Severity::Critical,
         hold: "2m",
-        expr: "sum by (job, namespace) (baton_shards_led) < max by (job, namespace) (baton_shards)",
+        expr: "sum by (cluster, job, namespace) (baton_shards_led) < max by (cluster, job, namespace) (baton_shards)",
         about: "A shard has no leader, so a failed primary in it will not be replaced.",
         advice: "Check the Kubernetes API server and the operator's Leases. All replicas need the same number of shards.",
     },
@@ -58,7 +60,7 @@ pub const OPERATOR: &[Alert] = &[
         name: "BatonTwoLeaders",
         severity: Severity::Critical,
         hold: "1m",
-        expr: "sum by (job, namespace) (baton_leader) > 1",
+        expr: "sum by (cluster, job, namespace) (baton_leader) > 1",
         about: "More than one operator replica reports that it is the leader.",
         advice: "Delete the pod that does not hold the Lease.",
     },
@@ -66,7 +68,7 @@ pub const OPERATOR: &[Alert] = &[
         name: "BatonRestarts",
         severity: Severity::Major,
         hold: "0s",
-        expr: "changes(process_start_time_seconds[1h]) > 3 and on (job, instance) baton_build_info",
+        expr: "changes(process_start_time_seconds[1h]) > 3 and on (cluster, job, instance) baton_build_info",
         about: "An operator replica restarted more than three times in the last hour.",
         advice: "Read the end of the previous container's log (kubectl logs --previous).",
     },
@@ -75,9 +77,9 @@ pub const OPERATOR: &[Alert] = &[
         severity: Severity::Major,
         hold: "5m",
         expr: concat!(
-            "1 - sum by (job, namespace) ",
+            "1 - sum by (cluster, job, namespace) ",
             r#"(rate(baton_lease_renewal_seconds_bucket{outcome="applied",le="0.5"}[5m])) "#,
-            "/ sum by (job, namespace) (rate(baton_lease_renewal_seconds_count[5m])) > 0.05"
+            "/ sum by (cluster, job, namespace) (rate(baton_lease_renewal_seconds_count[5m])) > 0.05"
         ),
         about: "More than 5% of Lease renewals fail or take over 0.5 s, so the leader may lose the Lease.",
         advice: "Check the latency of the API server and etcd, or choose a slower lease.tier.",
@@ -94,7 +96,7 @@ pub const OPERATOR: &[Alert] = &[
         name: "BatonNoStandby",
         severity: Severity::Warning,
         hold: "15m",
-        expr: "count by (job, namespace) (baton_build_info) < 2",
+        expr: "count by (cluster, job, namespace) (baton_build_info) < 2",
         about: "Only one operator replica is running, so there is no standby to take over.",
         advice: "Check the Deployment's pods, and run two replicas.",
     },
@@ -102,10 +104,11 @@ pub const OPERATOR: &[Alert] = &[
         name: "BatonWritesWhileIdle",
         severity: Severity::Warning,
         hold: "30m",
+        // On the right side, `cluster` may be the name of a MysqlCluster.
         expr: concat!(
-            "sum by (job, namespace) (increase(baton_api_write_seconds_count[30m])) > ",
-            "60 + 20 * sum by (job, namespace) ",
-            "(changes(baton_cluster_condition[30m]) or changes(baton_analysis[30m]))"
+            "sum by (cluster, job, namespace) (increase(baton_api_write_seconds_count[30m])) ",
+            "> on (job, namespace) group_left () (60 + 20 * sum by (job, namespace) ",
+            "(changes(baton_cluster_condition[30m]) or changes(baton_analysis[30m])))"
         ),
         about: "The operator is writing to the API server more often than cluster activity explains.",
         advice: "Find out which kind of object it writes, and which other controller modifies that object.",
@@ -118,10 +121,13 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonClusterNotReady",
         severity: Severity::Critical,
         hold: "2m",
-        // Suppress this alert while a critical analysis alert is firing for the same cluster.
+        // The leader's own observation counts too, because it may be unable to write the status. The alert is suppressed
+        // while that of a critical analysis is firing for the same cluster.
         expr: concat!(
-            r#"max by (cluster) (baton_cluster_condition{type="Ready"}) < 1 "#,
-            r#"unless on (cluster) ALERTS{alertstate="firing",severity="critical",code!=""}"#
+            r#"(max by (@id) (baton_cluster_health{risk=~"NoWrites|NoConnections"} @leader) "#,
+            r#"or max by (@id) (baton_cluster_condition{type="Ready"} @leader) < 1 "#,
+            r#"unless on (@id) baton_cluster_health{risk="NotManaged"}) "#,
+            r#"unless on (@id) ALERTS{alertstate="firing",severity="critical",code!=""}"#
         ),
         about: "Clients cannot write to the primary, or Baton cannot determine whether they can.",
         advice: "Check the reason and message of the Ready condition.",
@@ -130,7 +136,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonClusterNotServed",
         severity: Severity::Major,
         hold: "5m",
-        expr: r#"max by (cluster) (baton_cluster_condition{type="Stalled"}) > 0"#,
+        expr: r#"max by (@id) (baton_cluster_condition{type="Stalled"} @leader) > 0"#,
         about: "Baton cannot apply the MysqlCluster as configured.",
         advice: "Read the Stalled condition, and correct the field or Secret that it names.",
     },
@@ -138,13 +144,9 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonNotFailoverReady",
         severity: Severity::Major,
         hold: "10m",
-        // Only the leader runs hooks and updates routes, so one operator replica that sees a healthy primary is enough.
         expr: concat!(
-            r#"max by (cluster) (baton_cluster_condition{type="FailoverReady"} == 0 "#,
-            r#"and ignoring (type) baton_cluster_condition{type="Ready"} == 1) "#,
-            r#"and on (cluster) max by (cluster) (baton_cluster_condition{type="Automatic"}) == 1 "#,
-            r#"unless on (cluster) (max by (cluster) (baton_instances{state="desired"}) == 1 "#,
-            "and on (cluster) max by (cluster) (baton_cluster_servers) == 1)"
+            r#"max by (@id) (baton_cluster_health{risk=~"NoFailover|FailoverAtRisk"} @leader) "#,
+            r#"unless on (@id) baton_cluster_health{level="critical"}"#
         ),
         about: "The primary is healthy, but Baton could not fail over if it failed now.",
         advice: "Read the FailoverReady condition to see what blocks a failover.",
@@ -153,7 +155,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonSlowFailover",
         severity: Severity::Major,
         hold: "5m",
-        expr: "max by (cluster) (baton_cluster_expected_failover_seconds) > 30",
+        expr: "max by (@id) (baton_cluster_expected_failover_seconds @leader) > 30",
         about: "A failover would take more than 30 seconds, because the replicas have a backlog to apply.",
         advice: "Reduce the write load, or let the replicas apply faster, for example with more replica_parallel_workers.",
     },
@@ -161,7 +163,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonReplicaLag",
         severity: Severity::Major,
         hold: "10m",
-        expr: "max by (cluster) (baton_cluster_replica_lag_seconds) > 600",
+        expr: "max by (@id) (baton_cluster_replica_lag_seconds @leader) > 600",
         about: "A replica is more than 10 minutes behind, so reads from it are stale.",
         advice: "Find the replica and check what its applier (SQL) thread is executing.",
     },
@@ -169,7 +171,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRecoveryFailed",
         severity: Severity::Major,
         hold: "0s",
-        expr: r#"max by (cluster) (increase(baton_recoveries_total{outcome="failed"}[1h])) > 0"#,
+        expr: r#"max by (@id) (increase(baton_recoveries_total{outcome="failed"}[1h])) > 0"#,
         about: "A failover, switchover or other recovery failed in the last hour.",
         advice: "Read the message in the MysqlFailover record for the remaining manual steps.",
     },
@@ -177,7 +179,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRecoveryRefused",
         severity: Severity::Major,
         hold: "0s",
-        expr: r#"max by (cluster) (increase(baton_recoveries_total{outcome="refused"}[1h])) > 0"#,
+        expr: r#"max by (@id) (increase(baton_recoveries_total{outcome="refused"}[1h])) > 0"#,
         about: "A failover, switchover or other recovery was refused in the last hour.",
         advice: "Read the message in the MysqlFailover record for the reason.",
     },
@@ -185,7 +187,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonHooksFail",
         severity: Severity::Major,
         hold: "0s",
-        expr: r#"sum by (cluster) (increase(baton_hooks_total{outcome="failed"}[1h])) > 0"#,
+        expr: r#"sum by (@id) (increase(baton_hooks_total{outcome="failed"}[1h])) > 0"#,
         about: "A hook failed in the last hour, so its notification or change may be missing.",
         advice: "Read the log of the hook's Job, and complete its work manually.",
     },
@@ -193,7 +195,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRoutesFail",
         severity: Severity::Major,
         hold: "0s",
-        expr: r#"sum by (cluster) (increase(baton_routes_total{outcome="failed"}[10m])) > 0"#,
+        expr: r#"sum by (@id) (increase(baton_routes_total{outcome="failed"}[10m])) > 0"#,
         about: "Baton failed to update a DNS record, proxy or Service, so clients may reach the wrong server.",
         advice: "Read the Stalled condition, which names the route and the error.",
     },
@@ -201,7 +203,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRecovered",
         severity: Severity::Warning,
         hold: "0s",
-        expr: r#"max by (cluster) (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0"#,
+        expr: r#"max by (@id) (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0"#,
         about: "A failover, switchover or other recovery succeeded in the last hour.",
         advice: "Review the MysqlFailover record and acknowledge it, so that its cooldown does not block a failover.",
     },
@@ -209,7 +211,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRolloutBlocked",
         severity: Severity::Major,
         hold: "10m",
-        expr: "max by (cluster) (baton_instances_problem) > 0",
+        expr: "max by (@id) (baton_instances_problem) > 0",
         about: "Baton cannot create or update the instances as the spec asks.",
         advice: "Read the UpToDate condition, which names the cause.",
     },
@@ -218,12 +220,12 @@ pub const CLUSTERS: &[Alert] = &[
         severity: Severity::Major,
         hold: "15m",
         expr: concat!(
-            r#"max by (cluster) (baton_instances{state="ready"}) "#,
-            r#"< max by (cluster) (baton_instances{state="desired"}) "#,
+            r#"max by (@id) (baton_instances{state="ready"}) "#,
+            r#"< max by (@id) (baton_instances{state="desired"}) "#,
             // A cluster that is being created has no `Ready` series.
-            r#"and on (cluster) baton_cluster_condition{type="Ready"} "#,
-            "unless on (cluster) baton_instances_stopped == 1 ",
-            "unless on (cluster) changes(baton_instance_clone_progress_percent[15m]) > 0"
+            r#"and on (@id) baton_cluster_condition{type="Ready"} "#,
+            "unless on (@id) baton_instances_stopped == 1 ",
+            "unless on (@id) changes(baton_instance_clone_progress_percent[15m]) > 0"
         ),
         about: "Fewer instances work than spec.instances.count asks for.",
         advice: "Find the instance that does not work, and read its problem and its log.",
@@ -232,7 +234,12 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonVolumeNearlyFull",
         severity: Severity::Major,
         hold: "5m",
-        expr: "max by (cluster, name) (baton_instance_volume_used_bytes / baton_instance_volume_size_bytes) > 0.85",
+        // The first part only adds the name of the instance.
+        expr: concat!(
+            "max by (@id, name) (baton_instance_volume_used_bytes / baton_instance_volume_size_bytes) >= 0.85 ",
+            r#"and on (@id) baton_cluster_health{risk="VolumeFull"} "#,
+            r#"or on (@id) max by (@id) (baton_cluster_health{risk="VolumeFull"} @leader)"#
+        ),
         about: "The volume of an instance is more than 85% full. MySQL stops committing when it is full.",
         advice: "Raise spec.instances.storage.size, or storage.growTo if it is set.",
     },
@@ -240,7 +247,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRetainedClaims",
         severity: Severity::Major,
         hold: "30m",
-        expr: "max by (cluster) (baton_instances_retained_claims) > 0",
+        expr: "max by (@id) (baton_instances_retained_claims) > 0",
         about: "Baton kept the volume of a removed instance, because it may hold data that exists nowhere else.",
         advice: "Save the data that you need, then delete the PersistentVolumeClaim.",
     },
@@ -248,7 +255,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonNodeLossUnsafe",
         severity: Severity::Major,
         hold: "30m",
-        expr: r#"max by (cluster) (baton_instances_crowded{domain="node"}) == 1"#,
+        expr: r#"max by (@id) (baton_instances_crowded{domain="node"}) == 1"#,
         about: "Several instances share a node, and the loss of that node would stop writes.",
         advice: "Add or uncordon a node that the pods can run on. Baton then moves an instance there.",
     },
@@ -257,8 +264,8 @@ pub const CLUSTERS: &[Alert] = &[
         severity: Severity::Major,
         hold: "1h",
         expr: concat!(
-            "max by (cluster) (baton_instances_certificate_expiry_timestamp_seconds) - time() < 7 * 86400 ",
-            "unless on (cluster) baton_instances_stopped == 1"
+            "max by (@id) (baton_instances_certificate_expiry_timestamp_seconds) - time() < 7 * 86400 ",
+            "unless on (@id) baton_instances_stopped == 1"
         ),
         about: "The certificate of the instances expires in less than 7 days.",
         advice: "Renew the Secret in spec.instances.certificateSecretName, or read the UpToDate condition.",
@@ -267,7 +274,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonBackupLate",
         severity: Severity::Major,
         hold: "1h",
-        expr: r#"max by (cluster) (baton_backup_problem{reason!="RestoreTestFailed"}) > 0"#,
+        expr: r#"max by (@id) (baton_cluster_health{risk="BackupLate"} @leader)"#,
         about: "The cluster has no backup, its last backup has failed, or a scheduled one is overdue.",
         advice: "Read the BackedUp condition and the newest MysqlBackup.",
     },
@@ -275,7 +282,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonArchiveStalled",
         severity: Severity::Major,
         hold: "5m",
-        expr: "max by (cluster) (baton_archive_problem) > 0",
+        expr: r#"max by (@id) (baton_cluster_health{risk="ArchiveStalled"} @leader)"#,
         about: "The newest transactions cannot be restored from the repository.",
         advice: "Read the Archiving condition, which names the cause.",
     },
@@ -283,7 +290,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonProxyNotReady",
         severity: Severity::Major,
         hold: "5m",
-        expr: "max by (cluster) (baton_proxy_problem) > 0",
+        expr: "max by (@id) (baton_proxy_problem) > 0",
         about: "Not all pods of Baton's proxy work, so the next switchover or pod failure may close connections.",
         advice: "Read the ProxyReady condition, which names the cause.",
     },
@@ -291,7 +298,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonProxyFull",
         severity: Severity::Major,
         hold: "1m",
-        expr: "sum by (cluster) (increase(baton_proxy_refused_connections_total[5m])) > 0",
+        expr: "sum by (@id) (increase(baton_proxy_refused_connections_total[5m])) > 0",
         about: "Baton's proxy refuses clients, because it has its largest number of connections.",
         advice: "Raise routing.proxy.maxConnections or routing.proxy.replicas, or find the client that leaks connections.",
     },
@@ -299,7 +306,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRestoreTestFailed",
         severity: Severity::Major,
         hold: "1m",
-        expr: r#"max by (cluster) (baton_backup_problem{reason="RestoreTestFailed"}) > 0"#,
+        expr: r#"max by (@id) (baton_cluster_health{risk="RestoreTestFailed"} @leader)"#,
         about: "The last restore test has failed, so a real restore may fail too.",
         advice: "Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.",
     },
@@ -307,7 +314,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRestoreTooSlow",
         severity: Severity::Major,
         hold: "15m",
-        expr: "max by (cluster) (baton_restore_expected_seconds) > max by (cluster) (baton_restore_limit_seconds)",
+        expr: "max by (@id) (baton_restore_expected_seconds) > max by (@id) (baton_restore_limit_seconds)",
         about: "Restoring the latest state would take longer than spec.backup.restoreTimeLimit.",
         advice: "Run kubectl baton backup, and schedule backups more often.",
     },
@@ -315,7 +322,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonStandbyNotReady",
         severity: Severity::Major,
         hold: "5m",
-        expr: r#"max by (cluster, reason) (baton_standby_problem{reason!~"Copying|Comparing"}) > 0"#,
+        expr: r#"max by (@id) (baton_cluster_health{risk="StandbyNotReady"} @leader)"#,
         about: "The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the \
                 commits of the last baton_standby_lag_seconds.",
         advice: "Read the condition StandbyReady and status.standby.wouldLose.",
@@ -324,7 +331,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonBothSidesWritable",
         severity: Severity::Critical,
         hold: "1m",
-        expr: r#"max by (cluster) (baton_standby_problem{reason="BothPrimary"}) > 0"#,
+        expr: r#"max by (@id) (baton_cluster_health{risk="TwoPrimaries",code=""} @leader)"#,
         about: "The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept.",
         advice: "Set spec.standby.role to Standby on the side that was replaced, or keep its clients away.",
     },
@@ -367,25 +374,24 @@ impl Rules {
         }
     }
 
-    /// Returns the essential set, in which two alerts stand for those of the analyses.
+    /// Returns the essential set, in which three alerts stand for those of the analyses.
     pub(super) fn essential(runbooks: &str) -> Self {
         let all = Self::new(runbooks).groups.into_iter().flat_map(|group| group.rules);
-        let kept = all.filter(|rule| essential::KEPT.contains(&rule.alert.as_str()));
-        let summaries = essential::summaries()
-            .map(|(alert, expr)| Rule { expr, ..alert.rule(CLUSTER, runbooks.trim_end_matches('/')) });
-        Self { groups: vec![Group { name: "baton-essential", rules: summaries.into_iter().chain(kept).collect() }] }
+        let own = essential::SUMMARIES.iter().map(|alert| alert.rule(CLUSTER, runbooks.trim_end_matches('/')));
+        let rules = own.chain(all.filter(|rule| essential::KEPT.contains(&rule.alert.as_str()))).collect();
+        Self { groups: vec![Group { name: "baton-essential", rules }] }
     }
 }
 
 /// Template that expands to the name of the alert's cluster.
-const CLUSTER: &str = "{{ $labels.cluster }}";
+const CLUSTER: &str = "{{ $labels.mysql_cluster }}";
 
 impl Alert {
     fn rule(&self, subject: &str, runbooks: &str) -> Rule {
         let page = format!("{runbooks}/alerts.md#{}", self.name.to_lowercase());
         Rule {
             alert: self.name.to_owned(),
-            expr: self.expr.to_owned(),
+            expr: expand(self.expr),
             hold: self.hold,
             labels: [("severity", label(self.severity))].into(),
             annotations: annotations(format!("{subject}: {}", self.about), self.advice, page),
@@ -401,7 +407,7 @@ fn of_analysis(code: Code, runbooks: &str) -> Rule {
         // one per cluster.
         (format!("count by (job, instance) ({series} > 0) > 0"), "Baton on {{ $labels.instance }}")
     } else {
-        (format!("max by (cluster) ({series}) > 0"), CLUSTER)
+        (expand(&format!("max by (@id) ({series} @leader) > 0")), CLUSTER)
     };
     Rule {
         alert: format!("Baton{}", row.name),

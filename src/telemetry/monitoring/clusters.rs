@@ -5,7 +5,7 @@ use super::panel::{Kind, Panel, quantile};
 /// Returns the table of active analyses. The query copies the code into the `meaning` and `advice` columns, which
 /// [`Kind::Analyses`] maps to text.
 fn problems(of: &str) -> Panel {
-    let now = format!("max by (cluster, code) (baton_analysis{of}) > 0");
+    let now = format!("max by (@id, code) (baton_analysis{of} @leader) > 0");
     let copied = |series: &str, into| format!(r#"label_replace({series}, "{into}", "$1", "code", "(.*)")"#);
     let named = copied(&copied(&now, "meaning"), "advice");
     Panel {
@@ -44,7 +44,7 @@ fn durations() -> [Panel; 2] {
 
 /// Returns a panel that plots the increase of a counter by outcome.
 fn outcome_panel(title: &'static str, description: &'static str, metric: &str, of: &str, by: &'static str) -> Panel {
-    let query = format!("sum by (outcome) (max by (cluster, outcome) (increase({metric}{of}[$__rate_interval])))");
+    let query = format!("sum by (outcome) (max by (@id, outcome) (increase({metric}{of}[$__rate_interval])))");
     Panel { title, description, kind: Kind::Lines("short"), size: (8, 7), queries: vec![(query, by)] }
 }
 
@@ -63,15 +63,21 @@ fn outcomes(of: &str) -> [Panel; 3] {
     ]
 }
 
-/// Returns the aggregation that merges a condition across operator replicas. Only the leader runs hooks and
-/// updates routes, so the others can miss an obstacle to a failover.
-fn merge(kind: &str) -> &'static str {
-    if kind == "FailoverReady" { "min" } else { "max" }
+/// Returns the query for one condition of every cluster.
+fn condition(kind: &str) -> String {
+    format!("max by (@id) (baton_cluster_condition{{type=\"{kind}\"}} @leader)")
 }
 
-/// Returns the query for one condition of every cluster, merged across operator replicas.
-fn condition(kind: &str) -> String {
-    format!("{} by (cluster) (baton_cluster_condition{{type=\"{kind}\"}})", merge(kind))
+/// Returns the graph of the risks in the clusters' health.
+fn risks(of: &str) -> Panel {
+    let query = format!("count by (level, risk) (max by (@id, level, risk) (baton_cluster_health{of} @leader))");
+    Panel {
+        title: "Health",
+        description: "Number of clusters with each risk, as the web UI and kubectl baton status report it.",
+        kind: Kind::Lines("short"),
+        size: (24, 6),
+        queries: vec![(query, "{{level}} {{risk}}")],
+    }
 }
 
 /// Returns the panels of the dashboard for all clusters.
@@ -89,13 +95,13 @@ pub(super) fn all() -> Vec<Panel> {
             "Clusters",
             "Number of clusters that Baton manages.",
             Kind::Number,
-            "count(max by (cluster) (baton_cluster_servers))".to_owned(),
+            "count(max by (@id) (baton_cluster_servers))".to_owned(),
         ),
         count(
             "Servers",
             "Number of MySQL servers in all clusters.",
             Kind::Number,
-            "sum(max by (cluster) (baton_cluster_servers))".to_owned(),
+            "sum(max by (@id) (baton_cluster_servers))".to_owned(),
         ),
         count("Not ready", "Clusters whose Ready condition is not True.", Kind::ProblemCount, without("Ready")),
         count(
@@ -116,6 +122,7 @@ pub(super) fn all() -> Vec<Panel> {
             Kind::Number,
             without("Automatic"),
         ),
+        risks(""),
         problems(""),
         Panel {
             title: "Clusters",
@@ -126,8 +133,8 @@ pub(super) fn all() -> Vec<Panel> {
                 (condition("Ready"), "ready"),
                 (condition("FailoverReady"), "ready for a failover"),
                 (condition("Durable"), "durable"),
-                ("max by (cluster) (baton_cluster_servers)".to_owned(), "servers"),
-                ("max by (cluster) (baton_cluster_epoch)".to_owned(), "epoch"),
+                ("max by (@id) (baton_cluster_servers)".to_owned(), "servers"),
+                ("max by (@id) (baton_cluster_epoch)".to_owned(), "epoch"),
             ],
         },
     ];
@@ -150,7 +157,7 @@ fn health(of: &str) -> Vec<Panel> {
             "Analyses",
             "Number of affected servers, by analysis code.",
             "short",
-            format!("max by (code) (baton_analysis{of}) > 0"),
+            format!("max by (code) (baton_analysis{of} @leader) > 0"),
             "{{code}}",
         ),
         lines(
@@ -186,9 +193,9 @@ fn health(of: &str) -> Vec<Panel> {
 
 /// Returns the panels of the dashboard for a single cluster.
 pub(super) fn one() -> Vec<Panel> {
-    let of = "{cluster=\"$cluster\"}";
+    let of = "{mysql_cluster=\"$cluster\"}";
     let condition_panel = |title, description, kind| {
-        let query = format!("{}(baton_cluster_condition{{cluster=\"$cluster\",type=\"{kind}\"}})", merge(kind));
+        let query = format!("min(baton_cluster_condition{{mysql_cluster=\"$cluster\",type=\"{kind}\"}} @leader)");
         Panel { title, description, kind: Kind::Condition, size: (4, 4), queries: vec![(query, "")] }
     };
     let number = |title, description, metric| Panel {
@@ -198,10 +205,7 @@ pub(super) fn one() -> Vec<Panel> {
         size: (4, 4),
         queries: vec![(format!("max({metric}{of})"), "")],
     };
-    let conditions = format!(
-        "min by (type) (baton_cluster_condition{{cluster=\"$cluster\",type=\"FailoverReady\"}}) \
-         or max by (type) (baton_cluster_condition{of})"
-    );
+    let conditions = format!("min by (type) (baton_cluster_condition{of} @leader)");
     let mut panels = vec![
         condition_panel("Ready", "Clients can write to the primary.", "Ready"),
         condition_panel("Ready for failover", "Baton could fail over if the primary failed now.", "FailoverReady"),
@@ -209,6 +213,7 @@ pub(super) fn one() -> Vec<Panel> {
         condition_panel("Automatic", "Automatic failover is enabled.", "Automatic"),
         number("Servers", "Number of MySQL servers in the cluster.", "baton_cluster_servers"),
         number("Epoch", "Counter that increases with each change of primary.", "baton_cluster_epoch"),
+        risks(of),
         problems(of),
         Panel {
             title: "Conditions",

@@ -12,7 +12,7 @@ pub fn all() -> Vec<(&'static str, Value)> {
         "label": "Cluster",
         "type": "query",
         "datasource": panel::datasource(),
-        "query": { "query": "label_values(baton_cluster_servers, cluster)", "refId": "clusters" },
+        "query": { "query": "label_values(baton_cluster_servers, mysql_cluster)", "refId": "clusters" },
         "refresh": 2,
         "sort": 1,
     });
@@ -26,7 +26,9 @@ pub fn all() -> Vec<(&'static str, Value)> {
 
 fn dashboard(uid: &str, title: &str, more: Vec<Value>, panels: &[panel::Panel]) -> Value {
     let source = json!({ "name": "datasource", "label": "Prometheus", "type": "datasource", "query": "prometheus" });
-    let variables: Vec<_> = std::iter::once(source).chain(more).collect();
+    // Selects one Kubernetes cluster, if the data source has several.
+    let filter = json!({ "name": "filter", "label": "Filter", "type": "adhoc", "datasource": panel::datasource() });
+    let variables: Vec<_> = std::iter::once(source).chain(more).chain([filter]).collect();
     let others = json!({
         "type": "dashboards", "title": "Baton", "tags": ["baton"], "icon": "external link", "tooltip": "",
         "asDropdown": false, "includeVars": true, "keepTime": true, "targetBlank": false,

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::expand;
 use crate::core::diagnose::analysis::{Code, Severity};
 
 /// Width of Grafana's layout grid, in columns.
@@ -83,7 +84,7 @@ impl Panel {
             json!({
                 "refId": letter.to_string(),
                 "datasource": datasource(),
-                "expr": expr,
+                "expr": expand(expr),
                 "legendFormat": legend,
                 "instant": !over_time,
                 "range": over_time,
@@ -95,12 +96,14 @@ impl Panel {
 
     fn transformations(&self) -> Value {
         match self.kind {
-            Kind::Analyses => organize(&[("Value", "servers")], &["cluster", "code", "meaning", "advice", "Value"]),
+            Kind::Analyses => {
+                organize(&[("Value", "servers")], &["mysql_cluster", "code", "meaning", "advice", "Value"])
+            }
             Kind::Clusters => {
                 let letters: Vec<_> = ('A'..='Z').map(|letter| format!("Value #{letter}")).collect();
                 let names: Vec<_> =
                     letters.iter().map(String::as_str).zip(self.queries.iter().map(|it| it.1)).collect();
-                let mut all = organize(&names, &["cluster"]);
+                let mut all = organize(&names, &["mysql_cluster"]);
                 if let Some(all) = all.as_array_mut() {
                     all.insert(0, json!({ "id": "merge", "options": {} }));
                 }
@@ -118,7 +121,7 @@ fn organize(names: &[(&str, &str)], order: &[&str]) -> Value {
         (0_u64..).zip(order).map(|(index, name)| ((*name).to_owned(), json!(index))).collect();
     json!([{
         "id": "organize",
-        "options": { "excludeByName": { "Time": true }, "renameByName": names, "indexByName": order },
+        "options": { "excludeByName": { "Time": true, "cluster": true }, "renameByName": names, "indexByName": order },
     }])
 }
 
@@ -173,7 +176,7 @@ impl Kind {
                 of("servers", json!([width(80)])),
             ]),
             Self::Clusters => json!([
-                of("cluster", json!([{ "id": "links", "value": [link] }])),
+                of("mysql_cluster", json!([{ "id": "links", "value": [link] }])),
                 // These columns hold plain numbers, so disable the yes/no mapping.
                 of("servers", json!([{ "id": "mappings", "value": [] }])),
                 of("epoch", json!([{ "id": "mappings", "value": [] }])),

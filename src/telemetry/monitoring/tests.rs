@@ -9,7 +9,6 @@ use super::{alerts::Rules, *};
 use crate::{
     core::{
         diagnose::analysis::Code,
-        failover::recovery::Phase,
         model::{
             id::{ClusterKey, Epoch},
             observation::FailureKind,
@@ -38,8 +37,9 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     metrics.cluster(&cluster, 4, Epoch(2));
     metrics.replica_lag(&cluster, Some(7));
     metrics.expected_failover(&cluster, Some(3));
-    metrics.recovery_phase(Phase::Fencing, 3);
-    metrics.recovery_step("Fence", 3);
+    metrics.leads_cluster(&cluster, true);
+    let object = crate::v1alpha1::MysqlCluster::new("shop", serde_json::from_str("{}").unwrap());
+    metrics.export_health(tokio::sync::watch::channel([(cluster.clone(), object.into())].into()).1).unwrap();
     metrics.leading(true);
     metrics.lease_renewal(WriteOutcome::Applied, 3, 4);
     metrics.api_write("MysqlCluster", WriteOutcome::Applied, 3);
@@ -108,7 +108,8 @@ fn queried(expr: &str) -> Vec<(String, Vec<String>)> {
 #[test]
 fn alerts_and_panels_query_only_existing_metrics() {
     let exported = metrics();
-    let alerts = Rules::new(RUNBOOKS).groups.into_iter().flat_map(|group| group.rules).map(|rule| rule.expr);
+    let groups = Rules::new(RUNBOOKS).groups.into_iter().chain(Rules::essential(RUNBOOKS).groups);
+    let alerts = groups.flat_map(|group| group.rules).map(|rule| rule.expr);
     let expressions: Vec<_> = alerts.chain(of_dashboards()).collect();
     assert!(expressions.len() > 100, "{}", expressions.len());
     for expr in expressions {

@@ -41,6 +41,10 @@ async fn waiting_jobs_fail_two_clusters_over_without_a_new_pod() {
     }
     assert!(site.fixture.logged("failover is promoting the new primary", "recovery").is_empty());
     assert_eq!((site.received("/end").len(), site.own_jobs().await), (2, vec![]));
+    let promotions = || site.fixture.metric(r#"baton_recovery_phase_seconds_count{phase="Promoting"}"#);
+    site.fixture.until("the durations of the Job's failovers", async || promotions() > 1.5).await;
+    assert!(site.fixture.metric("baton_cluster_leader") > 1.5);
+    assert!(site.fixture.metric("baton_cluster_health") > 1.5);
 }
 
 #[tokio::test]

@@ -66,7 +66,10 @@ mod tests {
             text.lines().find(|line| line.starts_with("baton_cluster_replica_lag_seconds{")).map(str::to_owned)
         };
         sleep(INTERVAL / 2).await;
-        assert_eq!(series().as_deref(), Some(r#"baton_cluster_replica_lag_seconds{cluster="prod/shop"} 7200"#));
+        assert_eq!(
+            series().as_deref(),
+            Some(r#"baton_cluster_replica_lag_seconds{cluster="prod/shop",mysql_cluster="prod/shop"} 7200"#)
+        );
         drop(view_sender);
         sleep(INTERVAL).await;
         assert_eq!(series(), None);

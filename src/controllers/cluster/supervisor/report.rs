@@ -128,6 +128,7 @@ impl StatusReporter {
         }
         let routing = engine.and_then(|engine| engine.routing.borrow().clone());
         let leads = self.shared.leads();
+        self.shared.metrics.leads_cluster(&self.key, leads);
         if leads {
             self.route(routing.as_ref(), view.as_ref(), engine).await;
             // Delete old MysqlFailover records only after every MysqlSwitchover shows its outcome. An unfinished

@@ -1,7 +1,7 @@
-//! The essential alerts: a small set for the states in which writes stop or data is at risk.
+//! The essential alerts: a small set that covers every critical or major risk in the health of a cluster.
 
-use super::{Alert, hold, of_the_operator};
-use crate::core::diagnose::analysis::{Code, Severity};
+use super::Alert;
+use crate::core::diagnose::analysis::Severity;
 
 /// The alerts that the set shares with the full one.
 pub(super) const KEPT: [&str; 12] = [
@@ -19,56 +19,59 @@ pub(super) const KEPT: [&str; 12] = [
     "BatonBothSidesWritable",
 ];
 
-/// The analyses below `Critical` with which some transactions exist on only one server, or soon will.
-const RISKS: [Code; 8] = [
-    Code::AllPrimaryReplicasNotReplicating,
-    Code::AllPrimaryReplicasNotReplicatingOrDead,
-    Code::AllCoPrimaryReplicasNotReplicating,
-    Code::PrimarySingleReplicaNotReplicating,
-    Code::PrimarySingleReplicaDead,
-    Code::DiskFull,
-    Code::ReplicaWritable,
-    Code::ErrantTransactions,
+const ADVICE: &str = "Run kubectl baton status for this cluster. It names the servers and what to do.";
+
+/// The alerts that only this set has.
+pub(super) const SUMMARIES: [Alert; 3] = [
+    Alert {
+        name: "BatonCriticalProblem",
+        severity: Severity::Critical,
+        hold: "1m",
+        expr: r#"max by (@id, code) (baton_cluster_health{level="critical",code!=""} @leader)"#,
+        about: "Writes have stopped or are unsafe ({{ $labels.code }}).",
+        advice: ADVICE,
+    },
+    Alert {
+        name: "BatonDataAtRisk",
+        severity: Severity::Major,
+        hold: "5m",
+        expr: r#"max by (@id, code) (baton_cluster_health{risk=~"DataAtRisk|Diverging"} @leader)"#,
+        about: "Some transactions may exist on only one server.",
+        advice: ADVICE,
+    },
+    Alert {
+        name: "BatonClusterDegraded",
+        severity: Severity::Major,
+        hold: "10m",
+        expr: concat!(
+            "max by (@id, risk) ",
+            r#"(baton_cluster_health{risk=~"NotManaged|CreationBlocked|SpecNotApplied|Degraded"} @leader)"#
+        ),
+        about: "A server is broken, or Baton cannot apply the spec ({{ $labels.risk }}).",
+        advice: ADVICE,
+    },
 ];
-
-/// Matches a cluster that has lost its lossless semi-sync. One that never had it is asynchronous by choice.
-const NO_LONGER_DURABLE: &str = concat!(
-    r#"max by (cluster) (baton_cluster_condition{type="Durable"}) == 0 "#,
-    r#"and max by (cluster) (max_over_time(baton_cluster_condition{type="Durable"}[1d])) == 1"#
-);
-
-/// Returns the two alerts that summarize the analyses, each with its expression.
-pub(super) fn summaries() -> [(Alert, String); 2] {
-    let advice = "Run kubectl baton status for this cluster. It names the servers and what to do.";
-    let alert = |name, severity, about| Alert { name, severity, hold: hold(severity), expr: "", about, advice };
-    let is_critical = |code: &&Code| code.row().severity == Severity::Critical && !of_the_operator(**code);
-    [
-        (
-            alert(
-                "BatonCriticalProblem",
-                Severity::Critical,
-                "Writes have stopped or are unsafe ({{ $labels.code }}).",
-            ),
-            any_of(Code::ALL.iter().filter(is_critical)),
-        ),
-        (
-            alert("BatonDataAtRisk", Severity::Major, "Some transactions may exist on only one server."),
-            format!("{} or ({NO_LONGER_DURABLE})", any_of(RISKS.iter())),
-        ),
-    ]
-}
-
-fn any_of<'a>(codes: impl Iterator<Item = &'a Code>) -> String {
-    let names = Vec::from_iter(codes.map(|code| code.row().name)).join("|");
-    format!("max by (cluster, code) (baton_analysis{{code=~\"{names}\"}}) > 0")
-}
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use baton_client::render::health::{Level, Risk};
+    use regex::Regex;
+
     use super::{super::Rules, *};
 
     #[test]
     fn every_kept_alert_exists() {
-        assert_eq!(Rules::essential("docs").groups[0].rules.len(), KEPT.len() + summaries().len());
+        assert_eq!(Rules::essential("docs").groups[0].rules.len(), KEPT.len() + SUMMARIES.len());
+    }
+
+    #[test]
+    fn essential_alerts_select_exactly_the_critical_and_major_risks() {
+        let (rules, selector) = (Rules::essential("docs"), Regex::new(r#"risk=~?"([^"]+)""#).unwrap());
+        let lists = rules.groups[0].rules.iter().flat_map(|rule| selector.captures_iter(&rule.expr));
+        let selected: BTreeSet<_> = lists.flat_map(|list| list.get(1).unwrap().as_str().split('|')).collect();
+        let urgent = Risk::ALL.iter().filter(|risk| risk.level() <= Level::Major);
+        assert_eq!(selected, urgent.map(|risk| risk.name()).collect());
     }
 }
