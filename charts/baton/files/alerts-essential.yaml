@@ -4,26 +4,41 @@ groups:
   rules:
   - alert: BatonCriticalProblem
     expr: >-
-      max by (cluster, code)
-      (baton_analysis{code=~"SplitBrainSuspected|DeadPrimary|DeadPrimaryAndSomeReplicas|DeadCoPrimary|DeadCoPrimaryAndSomeReplicas|DeadPrimaryAndReplicas|DeadPrimaryWithoutReplicas|UnreachablePrimaryWithLaggingReplicas|UnreachablePrimary|UnreachableCoPrimary|StalledPrimary|TwoWritable|NoWritablePrimary|LockedSemiSyncPrimary|Saturated|NoNewConnections"}) > 0
+      max by (cluster, mysql_cluster, code)
+      (baton_cluster_health{level="critical",code!=""} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1m
     labels:
       severity: critical
     annotations:
       description: Run kubectl baton status for this cluster. It names the servers and what to do.
       runbook_url: docs/alerts.md#batoncriticalproblem
-      summary: "{{ $labels.cluster }}: Writes have stopped or are unsafe ({{ $labels.code }})."
+      summary: "{{ $labels.mysql_cluster }}: Writes have stopped or are unsafe ({{ $labels.code }})."
   - alert: BatonDataAtRisk
     expr: >-
-      max by (cluster, code)
-      (baton_analysis{code=~"AllPrimaryReplicasNotReplicating|AllPrimaryReplicasNotReplicatingOrDead|AllCoPrimaryReplicasNotReplicating|PrimarySingleReplicaNotReplicating|PrimarySingleReplicaDead|DiskFull|ReplicaWritable|ErrantTransactions"}) > 0 or (max by (cluster) (baton_cluster_condition{type="Durable"}) == 0 and max by (cluster) (max_over_time(baton_cluster_condition{type="Durable"}[1d])) == 1)
+      max by (cluster, mysql_cluster, code)
+      (baton_cluster_health{risk=~"DataAtRisk|Diverging"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Run kubectl baton status for this cluster. It names the servers and what to do.
       runbook_url: docs/alerts.md#batondataatrisk
-      summary: "{{ $labels.cluster }}: Some transactions may exist on only one server."
+      summary: "{{ $labels.mysql_cluster }}: Some transactions may exist on only one server."
+  - alert: BatonClusterDegraded
+    expr: >-
+      max by (cluster, mysql_cluster, risk)
+      (baton_cluster_health{risk=~"NotManaged|CreationBlocked|SpecNotApplied|Degraded"} unless on (cluster, mysql_cluster, job,
+      instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
+      baton_cluster_leader == 1))
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      description: Run kubectl baton status for this cluster. It names the servers and what to do.
+      runbook_url: docs/alerts.md#batonclusterdegraded
+      summary: "{{ $labels.mysql_cluster }}: A server is broken, or Baton cannot apply the spec ({{ $labels.risk }})."
   - alert: BatonAbsent
     expr: absent(baton_build_info)
     for: 2m
@@ -34,7 +49,7 @@ groups:
       runbook_url: docs/alerts.md#batonabsent
       summary: "Baton: The operator is not running or not being scraped. If it is not running, automatic failover is off."
   - alert: BatonNoLeader
-    expr: sum by (job, namespace) (baton_leader) < 1
+    expr: sum by (cluster, job, namespace) (baton_leader) < 1
     for: 1m
     labels:
       severity: critical
@@ -44,8 +59,8 @@ groups:
       summary: "Baton: No operator replica is the leader, so a failed primary will not be replaced."
   - alert: BatonShardWithoutLeader
     expr: >-
-      sum by (job, namespace) (baton_shards_led) < max by (job, namespace)
-      (baton_shards)
+      sum by (cluster, job, namespace) (baton_shards_led) < max by (cluster, job,
+      namespace) (baton_shards)
     for: 2m
     labels:
       severity: critical
@@ -57,60 +72,77 @@ groups:
       summary: "Baton: A shard has no leader, so a failed primary in it will not be replaced."
   - alert: BatonClusterNotReady
     expr: >-
-      max by (cluster) (baton_cluster_condition{type="Ready"}) < 1 unless on
-      (cluster) ALERTS{alertstate="firing",severity="critical",code!=""}
+      (max by (cluster, mysql_cluster)
+      (baton_cluster_health{risk=~"NoWrites|NoConnections"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) or max by
+      (cluster, mysql_cluster) (baton_cluster_condition{type="Ready"} unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1)) < 1 unless on (cluster, mysql_cluster)
+      baton_cluster_health{risk="NotManaged"}) unless on (cluster, mysql_cluster)
+      ALERTS{alertstate="firing",severity="critical",code!=""}
     for: 2m
     labels:
       severity: critical
     annotations:
       description: Check the reason and message of the Ready condition.
       runbook_url: docs/alerts.md#batonclusternotready
-      summary: "{{ $labels.cluster }}: Clients cannot write to the primary, or Baton cannot determine whether they can."
+      summary: "{{ $labels.mysql_cluster }}: Clients cannot write to the primary, or Baton cannot determine whether they can."
   - alert: BatonNotFailoverReady
     expr: >-
-      max by (cluster) (baton_cluster_condition{type="FailoverReady"} == 0 and
-      ignoring (type) baton_cluster_condition{type="Ready"} == 1) and on (cluster) max by
-      (cluster) (baton_cluster_condition{type="Automatic"}) == 1 unless on (cluster) (max
-      by (cluster) (baton_instances{state="desired"}) == 1 and on (cluster) max by
-      (cluster) (baton_cluster_servers) == 1)
+      max by (cluster, mysql_cluster)
+      (baton_cluster_health{risk=~"NoFailover|FailoverAtRisk"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) unless on
+      (cluster, mysql_cluster) baton_cluster_health{level="critical"}
     for: 10m
     labels:
       severity: warning
     annotations:
       description: Read the FailoverReady condition to see what blocks a failover.
       runbook_url: docs/alerts.md#batonnotfailoverready
-      summary: "{{ $labels.cluster }}: The primary is healthy, but Baton could not fail over if it failed now."
+      summary: "{{ $labels.mysql_cluster }}: The primary is healthy, but Baton could not fail over if it failed now."
   - alert: BatonVolumeNearlyFull
     expr: >-
-      max by (cluster, name) (baton_instance_volume_used_bytes /
-      baton_instance_volume_size_bytes) > 0.85
+      max by (cluster, mysql_cluster, name) (baton_instance_volume_used_bytes /
+      baton_instance_volume_size_bytes) >= 0.85 and on (cluster, mysql_cluster)
+      baton_cluster_health{risk="VolumeFull"} or on (cluster, mysql_cluster) max by (cluster,
+      mysql_cluster) (baton_cluster_health{risk="VolumeFull"} unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
+      baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Raise spec.instances.storage.size, or storage.growTo if it is set.
       runbook_url: docs/alerts.md#batonvolumenearlyfull
-      summary: "{{ $labels.cluster }}: The volume of an instance is more than 85% full. MySQL stops committing when it is full."
+      summary: "{{ $labels.mysql_cluster }}: The volume of an instance is more than 85% full. MySQL stops committing when it is full."
   - alert: BatonBackupLate
-    expr: max by (cluster) (baton_backup_problem{reason!="RestoreTestFailed"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="BackupLate"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1h
     labels:
       severity: warning
     annotations:
       description: Read the BackedUp condition and the newest MysqlBackup.
       runbook_url: docs/alerts.md#batonbackuplate
-      summary: "{{ $labels.cluster }}: The cluster has no backup, its last backup has failed, or a scheduled one is overdue."
+      summary: "{{ $labels.mysql_cluster }}: The cluster has no backup, its last backup has failed, or a scheduled one is overdue."
   - alert: BatonArchiveStalled
-    expr: max by (cluster) (baton_archive_problem) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="ArchiveStalled"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Read the Archiving condition, which names the cause.
       runbook_url: docs/alerts.md#batonarchivestalled
-      summary: "{{ $labels.cluster }}: The newest transactions cannot be restored from the repository."
+      summary: "{{ $labels.mysql_cluster }}: The newest transactions cannot be restored from the repository."
   - alert: BatonProxyFull
-    expr: sum by (cluster) (increase(baton_proxy_refused_connections_total[5m])) > 0
+    expr: >-
+      sum by (cluster, mysql_cluster)
+      (increase(baton_proxy_refused_connections_total[5m])) > 0
     for: 1m
     labels:
       severity: warning
@@ -119,29 +151,36 @@ groups:
         Raise routing.proxy.maxConnections or routing.proxy.replicas, or find the
         client that leaks connections.
       runbook_url: docs/alerts.md#batonproxyfull
-      summary: "{{ $labels.cluster }}: Baton's proxy refuses clients, because it has its largest number of connections."
+      summary: "{{ $labels.mysql_cluster }}: Baton's proxy refuses clients, because it has its largest number of connections."
   - alert: BatonRestoreTestFailed
-    expr: max by (cluster) (baton_backup_problem{reason="RestoreTestFailed"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="RestoreTestFailed"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1m
     labels:
       severity: warning
     annotations:
       description: Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.
       runbook_url: docs/alerts.md#batonrestoretestfailed
-      summary: "{{ $labels.cluster }}: The last restore test has failed, so a real restore may fail too."
+      summary: "{{ $labels.mysql_cluster }}: The last restore test has failed, so a real restore may fail too."
   - alert: BatonStandbyNotReady
     expr: >-
-      max by (cluster, reason) (baton_standby_problem{reason!~"Copying|Comparing"}) >
-      0
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="StandbyNotReady"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Read the condition StandbyReady and status.standby.wouldLose.
       runbook_url: docs/alerts.md#batonstandbynotready
-      summary: "{{ $labels.cluster }}: The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the commits of the last baton_standby_lag_seconds."
+      summary: "{{ $labels.mysql_cluster }}: The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the commits of the last baton_standby_lag_seconds."
   - alert: BatonBothSidesWritable
-    expr: max by (cluster) (baton_standby_problem{reason="BothPrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_cluster_health{risk="TwoPrimaries",code=""} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1m
     labels:
       severity: critical
@@ -150,4 +189,4 @@ groups:
         Set spec.standby.role to Standby on the side that was replaced, or keep its
         clients away.
       runbook_url: docs/alerts.md#batonbothsideswritable
-      summary: "{{ $labels.cluster }}: The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept."
+      summary: "{{ $labels.mysql_cluster }}: The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept."

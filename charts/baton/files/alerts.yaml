@@ -12,7 +12,7 @@ groups:
       runbook_url: docs/alerts.md#batonabsent
       summary: "Baton: The operator is not running or not being scraped. If it is not running, automatic failover is off."
   - alert: BatonNoLeader
-    expr: sum by (job, namespace) (baton_leader) < 1
+    expr: sum by (cluster, job, namespace) (baton_leader) < 1
     for: 1m
     labels:
       severity: critical
@@ -22,8 +22,8 @@ groups:
       summary: "Baton: No operator replica is the leader, so a failed primary will not be replaced."
   - alert: BatonShardWithoutLeader
     expr: >-
-      sum by (job, namespace) (baton_shards_led) < max by (job, namespace)
-      (baton_shards)
+      sum by (cluster, job, namespace) (baton_shards_led) < max by (cluster, job,
+      namespace) (baton_shards)
     for: 2m
     labels:
       severity: critical
@@ -34,7 +34,7 @@ groups:
       runbook_url: docs/alerts.md#batonshardwithoutleader
       summary: "Baton: A shard has no leader, so a failed primary in it will not be replaced."
   - alert: BatonTwoLeaders
-    expr: sum by (job, namespace) (baton_leader) > 1
+    expr: sum by (cluster, job, namespace) (baton_leader) > 1
     for: 1m
     labels:
       severity: critical
@@ -44,7 +44,7 @@ groups:
       summary: "Baton: More than one operator replica reports that it is the leader."
   - alert: BatonRestarts
     expr: >-
-      changes(process_start_time_seconds[1h]) > 3 and on (job, instance)
+      changes(process_start_time_seconds[1h]) > 3 and on (cluster, job, instance)
       baton_build_info
     for: 0s
     labels:
@@ -55,8 +55,8 @@ groups:
       summary: "Baton: An operator replica restarted more than three times in the last hour."
   - alert: BatonLeaseRenewalsLate
     expr: >-
-      1 - sum by (job, namespace)
-      (rate(baton_lease_renewal_seconds_bucket{outcome="applied",le="0.5"}[5m])) / sum by (job, namespace)
+      1 - sum by (cluster, job, namespace)
+      (rate(baton_lease_renewal_seconds_bucket{outcome="applied",le="0.5"}[5m])) / sum by (cluster, job, namespace)
       (rate(baton_lease_renewal_seconds_count[5m])) > 0.05
     for: 5m
     labels:
@@ -75,7 +75,7 @@ groups:
       runbook_url: docs/alerts.md#batonmemory
       summary: "Baton: An operator replica is using more than 80% of its memory limit."
   - alert: BatonNoStandby
-    expr: count by (job, namespace) (baton_build_info) < 2
+    expr: count by (cluster, job, namespace) (baton_build_info) < 2
     for: 15m
     labels:
       severity: info
@@ -85,9 +85,9 @@ groups:
       summary: "Baton: Only one operator replica is running, so there is no standby to take over."
   - alert: BatonWritesWhileIdle
     expr: >-
-      sum by (job, namespace) (increase(baton_api_write_seconds_count[30m])) > 60 +
-      20 * sum by (job, namespace) (changes(baton_cluster_condition[30m]) or
-      changes(baton_analysis[30m]))
+      sum by (cluster, job, namespace) (increase(baton_api_write_seconds_count[30m]))
+      > on (job, namespace) group_left () (60 + 20 * sum by (job, namespace)
+      (changes(baton_cluster_condition[30m]) or changes(baton_analysis[30m])))
     for: 30m
     labels:
       severity: info
@@ -122,7 +122,10 @@ groups:
       runbook_url: docs/analyses.md#operatorisolated
       summary: "Baton on {{ $labels.instance }}: Most servers stopped responding at once. The operator may be cut off, so it takes no action."
   - alert: BatonSplitBrainSuspected
-    expr: max by (cluster) (baton_analysis{code="SplitBrainSuspected"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="SplitBrainSuspected"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: SplitBrainSuspected
@@ -132,9 +135,12 @@ groups:
         Stop the applications, make one server read-only, then compare and save the
         transactions of each.
       runbook_url: docs/analyses.md#splitbrainsuspected
-      summary: "{{ $labels.cluster }}: Two servers are writable, and each has transactions that the other lacks."
+      summary: "{{ $labels.mysql_cluster }}: Two servers are writable, and each has transactions that the other lacks."
   - alert: BatonDeadPrimary
-    expr: max by (cluster) (baton_analysis{code="DeadPrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="DeadPrimary"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: DeadPrimary
@@ -144,9 +150,12 @@ groups:
         Wait for the failover to finish. If none is running, the FailoverReady
         condition gives the reason.
       runbook_url: docs/analyses.md#deadprimary
-      summary: "{{ $labels.cluster }}: The primary is down, and no replica receives events or heartbeats from it."
+      summary: "{{ $labels.mysql_cluster }}: The primary is down, and no replica receives events or heartbeats from it."
   - alert: BatonDeadPrimaryAndSomeReplicas
-    expr: max by (cluster) (baton_analysis{code="DeadPrimaryAndSomeReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="DeadPrimaryAndSomeReplicas"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: DeadPrimaryAndSomeReplicas
@@ -156,9 +165,12 @@ groups:
         Wait for the failover to finish. If it is waiting for unreachable replicas,
         bring them back online.
       runbook_url: docs/analyses.md#deadprimaryandsomereplicas
-      summary: "{{ $labels.cluster }}: The primary is down. Some replicas are unreachable, and the others have lost contact with it."
+      summary: "{{ $labels.mysql_cluster }}: The primary is down. Some replicas are unreachable, and the others have lost contact with it."
   - alert: BatonDeadCoPrimary
-    expr: max by (cluster) (baton_analysis{code="DeadCoPrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="DeadCoPrimary"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: DeadCoPrimary
@@ -168,9 +180,12 @@ groups:
         Wait for the failover to finish. If none is running, the FailoverReady
         condition gives the reason.
       runbook_url: docs/analyses.md#deadcoprimary
-      summary: "{{ $labels.cluster }}: One of two co-primaries is down, and no replica receives events or heartbeats from it."
+      summary: "{{ $labels.mysql_cluster }}: One of two co-primaries is down, and no replica receives events or heartbeats from it."
   - alert: BatonDeadCoPrimaryAndSomeReplicas
-    expr: max by (cluster) (baton_analysis{code="DeadCoPrimaryAndSomeReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="DeadCoPrimaryAndSomeReplicas"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader ==
+      0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: DeadCoPrimaryAndSomeReplicas
@@ -180,9 +195,12 @@ groups:
         Wait for the failover to finish. If it is waiting for unreachable replicas,
         bring them back online.
       runbook_url: docs/analyses.md#deadcoprimaryandsomereplicas
-      summary: "{{ $labels.cluster }}: A co-primary is down. Some replicas are unreachable, and the others have lost contact with it."
+      summary: "{{ $labels.mysql_cluster }}: A co-primary is down. Some replicas are unreachable, and the others have lost contact with it."
   - alert: BatonDeadPrimaryAndReplicas
-    expr: max by (cluster) (baton_analysis{code="DeadPrimaryAndReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="DeadPrimaryAndReplicas"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: DeadPrimaryAndReplicas
@@ -192,9 +210,12 @@ groups:
         Bring a server back online. Baton resumes automatically as soon as a replica
         responds.
       runbook_url: docs/analyses.md#deadprimaryandreplicas
-      summary: "{{ $labels.cluster }}: The primary is down, and all replicas are unreachable."
+      summary: "{{ $labels.mysql_cluster }}: The primary is down, and all replicas are unreachable."
   - alert: BatonDeadPrimaryWithoutReplicas
-    expr: max by (cluster) (baton_analysis{code="DeadPrimaryWithoutReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="DeadPrimaryWithoutReplicas"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: DeadPrimaryWithoutReplicas
@@ -202,11 +223,12 @@ groups:
     annotations:
       description: Bring the primary back online, or restore it from a backup.
       runbook_url: docs/analyses.md#deadprimarywithoutreplicas
-      summary: "{{ $labels.cluster }}: The primary is down and has no replicas."
+      summary: "{{ $labels.mysql_cluster }}: The primary is down and has no replicas."
   - alert: BatonUnreachablePrimaryWithLaggingReplicas
     expr: >-
-      max by (cluster) (baton_analysis{code="UnreachablePrimaryWithLaggingReplicas"})
-      > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="UnreachablePrimaryWithLaggingReplicas"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: UnreachablePrimaryWithLaggingReplicas
@@ -216,9 +238,12 @@ groups:
         Check the primary. Afterward, enable replication heartbeats so that failures
         are detected sooner.
       runbook_url: docs/analyses.md#unreachableprimarywithlaggingreplicas
-      summary: "{{ $labels.cluster }}: The primary is unreachable, and its replicas lack recent heartbeats to show whether it is up."
+      summary: "{{ $labels.mysql_cluster }}: The primary is unreachable, and its replicas lack recent heartbeats to show whether it is up."
   - alert: BatonUnreachablePrimary
-    expr: max by (cluster) (baton_analysis{code="UnreachablePrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="UnreachablePrimary"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: UnreachablePrimary
@@ -228,9 +253,12 @@ groups:
         Check the network between the operator and the primary, and run SHOW REPLICA
         STATUS on the replicas.
       runbook_url: docs/analyses.md#unreachableprimary
-      summary: "{{ $labels.cluster }}: The operator cannot reach the primary, but has not confirmed that it is down."
+      summary: "{{ $labels.mysql_cluster }}: The operator cannot reach the primary, but has not confirmed that it is down."
   - alert: BatonUnreachableCoPrimary
-    expr: max by (cluster) (baton_analysis{code="UnreachableCoPrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="UnreachableCoPrimary"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: UnreachableCoPrimary
@@ -240,9 +268,12 @@ groups:
         Check the network between the operator and the server, and run SHOW REPLICA
         STATUS on its replicas.
       runbook_url: docs/analyses.md#unreachablecoprimary
-      summary: "{{ $labels.cluster }}: The operator cannot reach a co-primary, but has not confirmed that it is down."
+      summary: "{{ $labels.mysql_cluster }}: The operator cannot reach a co-primary, but has not confirmed that it is down."
   - alert: BatonStalledPrimary
-    expr: max by (cluster) (baton_analysis{code="StalledPrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="StalledPrimary"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: StalledPrimary
@@ -252,9 +283,12 @@ groups:
         Free disk space on the primary or repair its storage. If Baton does not fail
         over, force a failover.
       runbook_url: docs/analyses.md#stalledprimary
-      summary: "{{ $labels.cluster }}: The primary responds, but its commits hang. Its disk may be stalled or full."
+      summary: "{{ $labels.mysql_cluster }}: The primary responds, but its commits hang. Its disk may be stalled or full."
   - alert: BatonTwoWritable
-    expr: max by (cluster) (baton_analysis{code="TwoWritable"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="TwoWritable"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: TwoWritable
@@ -262,9 +296,12 @@ groups:
     annotations:
       description: Make the server that is not the primary read-only.
       runbook_url: docs/analyses.md#twowritable
-      summary: "{{ $labels.cluster }}: Two servers in the cluster are writable."
+      summary: "{{ $labels.mysql_cluster }}: Two servers in the cluster are writable."
   - alert: BatonNoWritablePrimary
-    expr: max by (cluster) (baton_analysis{code="NoWritablePrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="NoWritablePrimary"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: NoWritablePrimary
@@ -272,9 +309,12 @@ groups:
     annotations:
       description: Make the intended primary writable with the operation SetWritable, not with SQL.
       runbook_url: docs/analyses.md#nowritableprimary
-      summary: "{{ $labels.cluster }}: The cluster has no writable primary."
+      summary: "{{ $labels.mysql_cluster }}: The cluster has no writable primary."
   - alert: BatonLockedSemiSyncPrimary
-    expr: max by (cluster) (baton_analysis{code="LockedSemiSyncPrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="LockedSemiSyncPrimary"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: LockedSemiSyncPrimary
@@ -284,9 +324,12 @@ groups:
         Bring the semi-sync replicas back online. Do not disable semi-sync while
         commits are waiting.
       runbook_url: docs/analyses.md#lockedsemisyncprimary
-      summary: "{{ $labels.cluster }}: Commits on the primary are blocked waiting for semi-sync ACKs."
+      summary: "{{ $labels.mysql_cluster }}: Commits on the primary are blocked waiting for semi-sync ACKs."
   - alert: BatonSaturated
-    expr: max by (cluster) (baton_analysis{code="Saturated"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="Saturated"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: Saturated
@@ -294,9 +337,12 @@ groups:
     annotations:
       description: Close unneeded connections, or raise max_connections.
       runbook_url: docs/analyses.md#saturated
-      summary: "{{ $labels.cluster }}: The server is running, but has reached its connection limit."
+      summary: "{{ $labels.mysql_cluster }}: The server is running, but has reached its connection limit."
   - alert: BatonNoNewConnections
-    expr: max by (cluster) (baton_analysis{code="NoNewConnections"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="NoNewConnections"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 1m
     labels:
       code: NoNewConnections
@@ -306,9 +352,12 @@ groups:
         Check the server's threads, memory and file descriptors, and the network path
         from its clients.
       runbook_url: docs/analyses.md#nonewconnections
-      summary: "{{ $labels.cluster }}: The server responds on Baton's existing connection, but new connections fail."
+      summary: "{{ $labels.mysql_cluster }}: The server responds on Baton's existing connection, but new connections fail."
   - alert: BatonUnobservable
-    expr: max by (cluster) (baton_analysis{code="Unobservable"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="Unobservable"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: Unobservable
@@ -318,9 +367,12 @@ groups:
         Correct the Secret, the account's privileges or spec.tls, as the analysis
         message indicates.
       runbook_url: docs/analyses.md#unobservable
-      summary: "{{ $labels.cluster }}: The server is running, but Baton cannot log in or query its state."
+      summary: "{{ $labels.mysql_cluster }}: The server is running, but Baton cannot log in or query its state."
   - alert: BatonLockedSemiSyncPrimaryHypothesis
-    expr: max by (cluster) (baton_analysis{code="LockedSemiSyncPrimaryHypothesis"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="LockedSemiSyncPrimaryHypothesis"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: LockedSemiSyncPrimaryHypothesis
@@ -330,9 +382,12 @@ groups:
         Bring the semi-sync replicas back online. Do not disable semi-sync while
         commits are waiting.
       runbook_url: docs/analyses.md#lockedsemisyncprimaryhypothesis
-      summary: "{{ $labels.cluster }}: Fewer semi-sync replicas are connected than the primary requires, so new commits will hang."
+      summary: "{{ $labels.mysql_cluster }}: Fewer semi-sync replicas are connected than the primary requires, so new commits will hang."
   - alert: BatonSemiSyncSourceOnReplica
-    expr: max by (cluster) (baton_analysis{code="SemiSyncSourceOnReplica"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="SemiSyncSourceOnReplica"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: SemiSyncSourceOnReplica
@@ -340,9 +395,12 @@ groups:
     annotations:
       description: Set rpl_semi_sync_source_enabled = OFF on the replica.
       runbook_url: docs/analyses.md#semisyncsourceonreplica
-      summary: "{{ $labels.cluster }}: A replica has source-side semi-sync enabled, so its applier can block waiting for ACKs."
+      summary: "{{ $labels.mysql_cluster }}: A replica has source-side semi-sync enabled, so its applier can block waiting for ACKs."
   - alert: BatonAllPrimaryReplicasNotReplicating
-    expr: max by (cluster) (baton_analysis{code="AllPrimaryReplicasNotReplicating"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="AllPrimaryReplicasNotReplicating"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: AllPrimaryReplicasNotReplicating
@@ -350,11 +408,12 @@ groups:
     annotations:
       description: Fix the cause given in the analysis message, then start replication.
       runbook_url: docs/analyses.md#allprimaryreplicasnotreplicating
-      summary: "{{ $labels.cluster }}: The primary is up, but none of its replicas is replicating."
+      summary: "{{ $labels.mysql_cluster }}: The primary is up, but none of its replicas is replicating."
   - alert: BatonAllPrimaryReplicasNotReplicatingOrDead
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="AllPrimaryReplicasNotReplicatingOrDead"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="AllPrimaryReplicasNotReplicatingOrDead"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: AllPrimaryReplicasNotReplicatingOrDead
@@ -362,9 +421,12 @@ groups:
     annotations:
       description: Bring the replicas back online and start replication.
       runbook_url: docs/analyses.md#allprimaryreplicasnotreplicatingordead
-      summary: "{{ $labels.cluster }}: The primary is up, but each of its replicas is unreachable or not replicating."
+      summary: "{{ $labels.mysql_cluster }}: The primary is up, but each of its replicas is unreachable or not replicating."
   - alert: BatonPrimarySingleReplicaNotReplicating
-    expr: max by (cluster) (baton_analysis{code="PrimarySingleReplicaNotReplicating"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="PrimarySingleReplicaNotReplicating"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: PrimarySingleReplicaNotReplicating
@@ -372,9 +434,12 @@ groups:
     annotations:
       description: Repair replication on the replica, and consider adding a second replica.
       runbook_url: docs/analyses.md#primarysinglereplicanotreplicating
-      summary: "{{ $labels.cluster }}: The primary's only replica is not replicating."
+      summary: "{{ $labels.mysql_cluster }}: The primary's only replica is not replicating."
   - alert: BatonPrimarySingleReplicaDead
-    expr: max by (cluster) (baton_analysis{code="PrimarySingleReplicaDead"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="PrimarySingleReplicaDead"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: PrimarySingleReplicaDead
@@ -382,9 +447,12 @@ groups:
     annotations:
       description: Bring the replica back online, and consider adding a second replica.
       runbook_url: docs/analyses.md#primarysinglereplicadead
-      summary: "{{ $labels.cluster }}: The primary's only replica is unreachable."
+      summary: "{{ $labels.mysql_cluster }}: The primary's only replica is unreachable."
   - alert: BatonAllCoPrimaryReplicasNotReplicating
-    expr: max by (cluster) (baton_analysis{code="AllCoPrimaryReplicasNotReplicating"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="AllCoPrimaryReplicasNotReplicating"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: AllCoPrimaryReplicasNotReplicating
@@ -392,9 +460,12 @@ groups:
     annotations:
       description: Fix the cause given in the analysis message, then start replication.
       runbook_url: docs/analyses.md#allcoprimaryreplicasnotreplicating
-      summary: "{{ $labels.cluster }}: A co-primary is up, but none of its replicas is replicating."
+      summary: "{{ $labels.mysql_cluster }}: A co-primary is up, but none of its replicas is replicating."
   - alert: BatonDeadIntermediatePrimary
-    expr: max by (cluster) (baton_analysis{code="DeadIntermediatePrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="DeadIntermediatePrimary"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: DeadIntermediatePrimary
@@ -404,11 +475,12 @@ groups:
         Bring the server back online. The MysqlFailover record lists replicas that
         could not be relocated.
       runbook_url: docs/analyses.md#deadintermediateprimary
-      summary: "{{ $labels.cluster }}: An intermediate primary is down, and no replica receives events or heartbeats from it."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is down, and no replica receives events or heartbeats from it."
   - alert: BatonDeadIntermediatePrimaryAndSomeReplicas
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="DeadIntermediatePrimaryAndSomeReplicas"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="DeadIntermediatePrimaryAndSomeReplicas"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: DeadIntermediatePrimaryAndSomeReplicas
@@ -418,11 +490,13 @@ groups:
         Bring the servers back online. The MysqlFailover record lists replicas that
         could not be relocated.
       runbook_url: docs/analyses.md#deadintermediateprimaryandsomereplicas
-      summary: "{{ $labels.cluster }}: An intermediate primary is down. Some of its replicas are unreachable, and the rest lost contact with it."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is down. Some of its replicas are unreachable, and the rest lost contact with it."
   - alert: BatonDeadIntermediatePrimaryWithSingleReplicaFailingToConnect
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="DeadIntermediatePrimaryWithSingleReplicaFailingToConnect"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="DeadIntermediatePrimaryWithSingleReplicaFailingToConnect"} unless on (cluster, mysql_cluster, job,
+      instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
+      baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: DeadIntermediatePrimaryWithSingleReplicaFailingToConnect
@@ -432,11 +506,13 @@ groups:
         Bring the server back online. The MysqlFailover record shows whether its
         replica was relocated.
       runbook_url: docs/analyses.md#deadintermediateprimarywithsinglereplicafailingtoconnect
-      summary: "{{ $labels.cluster }}: An intermediate primary is down, and its only replica cannot connect to it."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is down, and its only replica cannot connect to it."
   - alert: BatonAllIntermediatePrimaryReplicasFailingToConnectOrDead
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="AllIntermediatePrimaryReplicasFailingToConnectOrDead"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="AllIntermediatePrimaryReplicasFailingToConnectOrDead"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader ==
+      1)) > 0
     for: 5m
     labels:
       code: AllIntermediatePrimaryReplicasFailingToConnectOrDead
@@ -444,11 +520,12 @@ groups:
     annotations:
       description: Fix the network or the replication account between the server and its replicas.
       runbook_url: docs/analyses.md#allintermediateprimaryreplicasfailingtoconnectordead
-      summary: "{{ $labels.cluster }}: An intermediate primary is up, but each of its replicas is unreachable or cannot connect to it."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is up, but each of its replicas is unreachable or cannot connect to it."
   - alert: BatonDeadIntermediatePrimaryWithSingleReplica
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="DeadIntermediatePrimaryWithSingleReplica"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="DeadIntermediatePrimaryWithSingleReplica"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: DeadIntermediatePrimaryWithSingleReplica
@@ -458,9 +535,12 @@ groups:
         Bring the server back online, or point its replica to another source and start
         replication.
       runbook_url: docs/analyses.md#deadintermediateprimarywithsinglereplica
-      summary: "{{ $labels.cluster }}: An intermediate primary is down, and its only replica stopped replicating for another reason."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is down, and its only replica stopped replicating for another reason."
   - alert: BatonDeadIntermediatePrimaryAndReplicas
-    expr: max by (cluster) (baton_analysis{code="DeadIntermediatePrimaryAndReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="DeadIntermediatePrimaryAndReplicas"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: DeadIntermediatePrimaryAndReplicas
@@ -468,11 +548,13 @@ groups:
     annotations:
       description: Bring the servers back online.
       runbook_url: docs/analyses.md#deadintermediateprimaryandreplicas
-      summary: "{{ $labels.cluster }}: An intermediate primary is down, and all of its replicas are unreachable."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is down, and all of its replicas are unreachable."
   - alert: BatonUnreachableIntermediatePrimaryWithLaggingReplicas
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="UnreachableIntermediatePrimaryWithLaggingReplicas"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="UnreachableIntermediatePrimaryWithLaggingReplicas"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader ==
+      1)) > 0
     for: 5m
     labels:
       code: UnreachableIntermediatePrimaryWithLaggingReplicas
@@ -482,9 +564,12 @@ groups:
         Check the server. Afterward, enable replication heartbeats so that failures are
         detected sooner.
       runbook_url: docs/analyses.md#unreachableintermediateprimarywithlaggingreplicas
-      summary: "{{ $labels.cluster }}: An intermediate primary is unreachable, and its replicas lack recent heartbeats to show whether it is up."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is unreachable, and its replicas lack recent heartbeats to show whether it is up."
   - alert: BatonUnreachableIntermediatePrimary
-    expr: max by (cluster) (baton_analysis{code="UnreachableIntermediatePrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="UnreachableIntermediatePrimary"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: UnreachableIntermediatePrimary
@@ -494,11 +579,12 @@ groups:
         Check the network between the operator and the server, and run SHOW REPLICA
         STATUS on its replicas.
       runbook_url: docs/analyses.md#unreachableintermediateprimary
-      summary: "{{ $labels.cluster }}: The operator cannot reach an intermediate primary, but has not confirmed that it is down."
+      summary: "{{ $labels.mysql_cluster }}: The operator cannot reach an intermediate primary, but has not confirmed that it is down."
   - alert: BatonAllIntermediatePrimaryReplicasNotReplicating
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="AllIntermediatePrimaryReplicasNotReplicating"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="AllIntermediatePrimaryReplicasNotReplicating"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: AllIntermediatePrimaryReplicasNotReplicating
@@ -506,11 +592,12 @@ groups:
     annotations:
       description: Fix the cause given in the analysis message, then start replication.
       runbook_url: docs/analyses.md#allintermediateprimaryreplicasnotreplicating
-      summary: "{{ $labels.cluster }}: An intermediate primary is up, but none of its replicas is replicating."
+      summary: "{{ $labels.mysql_cluster }}: An intermediate primary is up, but none of its replicas is replicating."
   - alert: BatonFirstTierReplicaFailingToConnectToPrimary
     expr: >-
-      max by (cluster)
-      (baton_analysis{code="FirstTierReplicaFailingToConnectToPrimary"}) > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="FirstTierReplicaFailingToConnectToPrimary"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: FirstTierReplicaFailingToConnectToPrimary
@@ -520,9 +607,12 @@ groups:
         Read Last_IO_Error on the replica, and check its network, replication account
         and TLS settings.
       runbook_url: docs/analyses.md#firsttierreplicafailingtoconnecttoprimary
-      summary: "{{ $labels.cluster }}: A replica cannot connect to the primary, although the primary is up."
+      summary: "{{ $labels.mysql_cluster }}: A replica cannot connect to the primary, although the primary is up."
   - alert: BatonDiskFull
-    expr: max by (cluster) (baton_analysis{code="DiskFull"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="DiskFull"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: DiskFull
@@ -532,9 +622,12 @@ groups:
         Free space on the server's data disk, or switch over to a server that has free
         space.
       runbook_url: docs/analyses.md#diskfull
-      summary: "{{ $labels.cluster }}: Statements fail on the server because its disk or an in-memory table is full."
+      summary: "{{ $labels.mysql_cluster }}: Statements fail on the server because its disk or an in-memory table is full."
   - alert: BatonReplicaWritable
-    expr: max by (cluster) (baton_analysis{code="ReplicaWritable"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="ReplicaWritable"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: ReplicaWritable
@@ -542,9 +635,12 @@ groups:
     annotations:
       description: Make the replica read-only.
       runbook_url: docs/analyses.md#replicawritable
-      summary: "{{ $labels.cluster }}: A replica is writable by ordinary clients."
+      summary: "{{ $labels.mysql_cluster }}: A replica is writable by ordinary clients."
   - alert: BatonCycleDetected
-    expr: max by (cluster) (baton_analysis{code="CycleDetected"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="CycleDetected"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: CycleDetected
@@ -552,9 +648,12 @@ groups:
     annotations:
       description: Stop replication on the server that should be the primary.
       runbook_url: docs/analyses.md#cycledetected
-      summary: "{{ $labels.cluster }}: Three or more servers replicate in a ring."
+      summary: "{{ $labels.mysql_cluster }}: Three or more servers replicate in a ring."
   - alert: BatonErrantTransactions
-    expr: max by (cluster) (baton_analysis{code="ErrantTransactions"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="ErrantTransactions"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: ErrantTransactions
@@ -564,9 +663,12 @@ groups:
         Find the origin of the transactions, then apply them on the primary or rebuild
         the replica.
       runbook_url: docs/analyses.md#erranttransactions
-      summary: "{{ $labels.cluster }}: A replica has errant transactions, which do not exist on the primary."
+      summary: "{{ $labels.mysql_cluster }}: A replica has errant transactions, which do not exist on the primary."
   - alert: BatonMissingRights
-    expr: max by (cluster) (baton_analysis{code="MissingRights"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="MissingRights"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: MissingRights
@@ -574,9 +676,12 @@ groups:
     annotations:
       description: Grant the privileges listed in the analysis message.
       runbook_url: docs/analyses.md#missingrights
-      summary: "{{ $labels.cluster }}: Baton's MySQL account lacks privileges that a failover needs."
+      summary: "{{ $labels.mysql_cluster }}: Baton's MySQL account lacks privileges that a failover needs."
   - alert: BatonQueryFailed
-    expr: max by (cluster) (baton_analysis{code="QueryFailed"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="QueryFailed"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: QueryFailed
@@ -584,9 +689,12 @@ groups:
     annotations:
       description: Correct the query, or grant Baton's account SELECT on the tables that it reads.
       runbook_url: docs/analyses.md#queryfailed
-      summary: "{{ $labels.cluster }}: A query in spec.queries or promotion.lagQuery fails on the server."
+      summary: "{{ $labels.mysql_cluster }}: A query in spec.queries or promotion.lagQuery fails on the server."
   - alert: BatonOutsideFeedAtRisk
-    expr: max by (cluster) (baton_analysis{code="OutsideFeedAtRisk"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="OutsideFeedAtRisk"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: OutsideFeedAtRisk
@@ -596,9 +704,12 @@ groups:
         Create the channel on the primary, and prepare a stopped copy of it on each
         replica.
       runbook_url: docs/analyses.md#outsidefeedatrisk
-      summary: "{{ $labels.cluster }}: A replication channel from outside the cluster is missing on the primary, or would be after a failover."
+      summary: "{{ $labels.mysql_cluster }}: A replication channel from outside the cluster is missing on the primary, or would be after a failover."
   - alert: BatonScheduledEventsNotRunning
-    expr: max by (cluster) (baton_analysis{code="ScheduledEventsNotRunning"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="ScheduledEventsNotRunning"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       code: ScheduledEventsNotRunning
@@ -606,9 +717,12 @@ groups:
     annotations:
       description: Enable or disable each event on the primary, and keep its definer.
       runbook_url: docs/analyses.md#scheduledeventsnotrunning
-      summary: "{{ $labels.cluster }}: Scheduled events that ran on a previous primary may not be running on the current one."
+      summary: "{{ $labels.mysql_cluster }}: Scheduled events that ran on a previous primary may not be running on the current one."
   - alert: BatonReplicationAccountRefused
-    expr: max by (cluster) (baton_analysis{code="ReplicationAccountRefused"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="ReplicationAccountRefused"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: ReplicationAccountRefused
@@ -616,9 +730,12 @@ groups:
     annotations:
       description: Apply the fix that the analysis message gives for its cause.
       runbook_url: docs/analyses.md#replicationaccountrefused
-      summary: "{{ $labels.cluster }}: Baton could not log in to the server with a replication account."
+      summary: "{{ $labels.mysql_cluster }}: Baton could not log in to the server with a replication account."
   - alert: BatonLeftoverChannel
-    expr: max by (cluster) (baton_analysis{code="LeftoverChannel"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="LeftoverChannel"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: LeftoverChannel
@@ -626,9 +743,12 @@ groups:
     annotations:
       description: Remove the channel if it is left over from an earlier topology.
       runbook_url: docs/analyses.md#leftoverchannel
-      summary: "{{ $labels.cluster }}: The server has a replication channel that is not part of this cluster and receives nothing."
+      summary: "{{ $labels.mysql_cluster }}: The server has a replication channel that is not part of this cluster and receives nothing."
   - alert: BatonActionWithheld
-    expr: max by (cluster) (baton_analysis{code="ActionWithheld"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="ActionWithheld"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: ActionWithheld
@@ -636,9 +756,12 @@ groups:
     annotations:
       description: Fix the cause given in the analysis message, or disable the setting.
       runbook_url: docs/analyses.md#actionwithheld
-      summary: "{{ $labels.cluster }}: Baton is not applying a setting from the spec, because doing so could stop replication."
+      summary: "{{ $labels.mysql_cluster }}: Baton is not applying a setting from the spec, because doing so could stop replication."
   - alert: BatonPrimaryWithTooManySemiSyncReplicas
-    expr: max by (cluster) (baton_analysis{code="PrimaryWithTooManySemiSyncReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="PrimaryWithTooManySemiSyncReplicas"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: PrimaryWithTooManySemiSyncReplicas
@@ -648,9 +771,12 @@ groups:
         Find the unknown replica with SHOW PROCESSLIST. Add it to the cluster or
         disable semi-sync on it.
       runbook_url: docs/analyses.md#primarywithtoomanysemisyncreplicas
-      summary: "{{ $labels.cluster }}: More semi-sync replicas are connected to the primary than Baton knows about."
+      summary: "{{ $labels.mysql_cluster }}: More semi-sync replicas are connected to the primary than Baton knows about."
   - alert: BatonNotEnoughValidSemiSyncReplicas
-    expr: max by (cluster) (baton_analysis{code="NotEnoughValidSemiSyncReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="NotEnoughValidSemiSyncReplicas"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: NotEnoughValidSemiSyncReplicas
@@ -658,9 +784,12 @@ groups:
     annotations:
       description: "Bring the semi-sync replicas back online, or remove durability.mode: AsFound so that Baton manages them."
       runbook_url: docs/analyses.md#notenoughvalidsemisyncreplicas
-      summary: "{{ $labels.cluster }}: Semi-sync fell back to asynchronous replication because too few semi-sync replicas are connected."
+      summary: "{{ $labels.mysql_cluster }}: Semi-sync fell back to asynchronous replication because too few semi-sync replicas are connected."
   - alert: BatonNoLoggingReplicas
-    expr: max by (cluster) (baton_analysis{code="NoLoggingReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="NoLoggingReplicas"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: NoLoggingReplicas
@@ -668,9 +797,12 @@ groups:
     annotations:
       description: Enable log_bin and log_replica_updates on the replicas, and restart them.
       runbook_url: docs/analyses.md#nologgingreplicas
-      summary: "{{ $labels.cluster }}: No replica writes replicated transactions to its binary log, so none can be promoted."
+      summary: "{{ $labels.mysql_cluster }}: No replica writes replicated transactions to its binary log, so none can be promoted."
   - alert: BatonNoFailoverSupport
-    expr: max by (cluster) (baton_analysis{code="NoFailoverSupport"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="NoFailoverSupport"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: NoFailoverSupport
@@ -678,9 +810,12 @@ groups:
     annotations:
       description: Enable GTIDs on all servers, and use auto-positioning on all replicas.
       runbook_url: docs/analyses.md#nofailoversupport
-      summary: "{{ $labels.cluster }}: Some replicas do not use GTID auto-positioning, so they cannot be pointed to a new primary."
+      summary: "{{ $labels.mysql_cluster }}: Some replicas do not use GTID auto-positioning, so they cannot be pointed to a new primary."
   - alert: BatonNoBinaryLog
-    expr: max by (cluster) (baton_analysis{code="NoBinaryLog"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="NoBinaryLog"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: NoBinaryLog
@@ -688,9 +823,12 @@ groups:
     annotations:
       description: Enable log_bin (and log_replica_updates on a replica), then restart the server.
       runbook_url: docs/analyses.md#nobinarylog
-      summary: "{{ $labels.cluster }}: The server cannot be a source, because binary logging or logging of replicated updates is disabled."
+      summary: "{{ $labels.mysql_cluster }}: The server cannot be a source, because binary logging or logging of replicated updates is disabled."
   - alert: BatonGtidOff
-    expr: max by (cluster) (baton_analysis{code="GtidOff"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="GtidOff"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: GtidOff
@@ -698,9 +836,12 @@ groups:
     annotations:
       description: Enable GTIDs by changing gtid_mode one step at a time.
       runbook_url: docs/analyses.md#gtidoff
-      summary: "{{ $labels.cluster }}: GTIDs are disabled on the server, so it cannot take part in a failover."
+      summary: "{{ $labels.mysql_cluster }}: GTIDs are disabled on the server, so it cannot take part in a failover."
   - alert: BatonDifferentGtidModes
-    expr: max by (cluster) (baton_analysis{code="DifferentGtidModes"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="DifferentGtidModes"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: DifferentGtidModes
@@ -708,9 +849,12 @@ groups:
     annotations:
       description: Finish changing gtid_mode on the servers listed in the analysis message.
       runbook_url: docs/analyses.md#differentgtidmodes
-      summary: "{{ $labels.cluster }}: The server and its replicas have different GTID modes."
+      summary: "{{ $labels.mysql_cluster }}: The server and its replicas have different GTID modes."
   - alert: BatonRelayLogRecoveryOnAcker
-    expr: max by (cluster) (baton_analysis{code="RelayLogRecoveryOnAcker"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="RelayLogRecoveryOnAcker"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: RelayLogRecoveryOnAcker
@@ -718,9 +862,12 @@ groups:
     annotations:
       description: Set relay_log_recovery = OFF on the semi-sync replicas, and restart them.
       runbook_url: docs/analyses.md#relaylogrecoveryonacker
-      summary: "{{ $labels.cluster }}: A semi-sync replica has relay log recovery enabled, so a crash would discard unapplied transactions."
+      summary: "{{ $labels.mysql_cluster }}: A semi-sync replica has relay log recovery enabled, so a crash would discard unapplied transactions."
   - alert: BatonOpenAtStart
-    expr: max by (cluster) (baton_analysis{code="OpenAtStart"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="OpenAtStart"} unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: OpenAtStart
@@ -730,9 +877,12 @@ groups:
         Persist the settings listed in the analysis message. They take effect at the
         next restart.
       runbook_url: docs/analyses.md#openatstart
-      summary: "{{ $labels.cluster }}: After a restart, the server would accept writes or send semi-sync ACKs before Baton has probed it."
+      summary: "{{ $labels.mysql_cluster }}: After a restart, the server would accept writes or send semi-sync ACKs before Baton has probed it."
   - alert: BatonDetectionDefeated
-    expr: max by (cluster) (baton_analysis{code="DetectionDefeated"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="DetectionDefeated"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: DetectionDefeated
@@ -742,9 +892,12 @@ groups:
         Set detection.replicationSettings to Enforce, or change the settings listed in
         the analysis message.
       runbook_url: docs/analyses.md#detectiondefeated
-      summary: "{{ $labels.cluster }}: A replica's settings would delay detecting a failed source, or reconnecting to it."
+      summary: "{{ $labels.mysql_cluster }}: A replica's settings would delay detecting a failed source, or reconnecting to it."
   - alert: BatonNoReplicationAccount
-    expr: max by (cluster) (baton_analysis{code="NoReplicationAccount"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="NoReplicationAccount"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: NoReplicationAccount
@@ -752,9 +905,12 @@ groups:
     annotations:
       description: Add replication-username and replication-password to the cluster's Secret.
       runbook_url: docs/analyses.md#noreplicationaccount
-      summary: "{{ $labels.cluster }}: Baton has no replication account with which the primary could later rejoin as a replica."
+      summary: "{{ $labels.mysql_cluster }}: Baton has no replication account with which the primary could later rejoin as a replica."
   - alert: BatonStatementBinlog
-    expr: max by (cluster) (baton_analysis{code="StatementBinlog"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_analysis{code="StatementBinlog"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: StatementBinlog
@@ -762,9 +918,12 @@ groups:
     annotations:
       description: Set binlog_format = ROW.
       runbook_url: docs/analyses.md#statementbinlog
-      summary: "{{ $labels.cluster }}: The server uses statement-based binary logging, which can produce different data on replicas."
+      summary: "{{ $labels.mysql_cluster }}: The server uses statement-based binary logging, which can produce different data on replicas."
   - alert: BatonStatementAndMixedLoggingReplicas
-    expr: max by (cluster) (baton_analysis{code="StatementAndMixedLoggingReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="StatementAndMixedLoggingReplicas"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: StatementAndMixedLoggingReplicas
@@ -772,9 +931,12 @@ groups:
     annotations:
       description: Set binlog_format = ROW on all servers.
       runbook_url: docs/analyses.md#statementandmixedloggingreplicas
-      summary: "{{ $labels.cluster }}: Some replicas use the STATEMENT binary log format, and others use MIXED."
+      summary: "{{ $labels.mysql_cluster }}: Some replicas use the STATEMENT binary log format, and others use MIXED."
   - alert: BatonStatementAndRowLoggingReplicas
-    expr: max by (cluster) (baton_analysis{code="StatementAndRowLoggingReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="StatementAndRowLoggingReplicas"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: StatementAndRowLoggingReplicas
@@ -782,9 +944,12 @@ groups:
     annotations:
       description: Set binlog_format = ROW on all servers.
       runbook_url: docs/analyses.md#statementandrowloggingreplicas
-      summary: "{{ $labels.cluster }}: Some replicas use the STATEMENT binary log format, and others use ROW."
+      summary: "{{ $labels.mysql_cluster }}: Some replicas use the STATEMENT binary log format, and others use ROW."
   - alert: BatonMixedAndRowLoggingReplicas
-    expr: max by (cluster) (baton_analysis{code="MixedAndRowLoggingReplicas"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="MixedAndRowLoggingReplicas"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: MixedAndRowLoggingReplicas
@@ -792,11 +957,12 @@ groups:
     annotations:
       description: Set binlog_format = ROW on all servers.
       runbook_url: docs/analyses.md#mixedandrowloggingreplicas
-      summary: "{{ $labels.cluster }}: Some replicas use the MIXED binary log format, and others use ROW."
+      summary: "{{ $labels.mysql_cluster }}: Some replicas use the MIXED binary log format, and others use ROW."
   - alert: BatonMultipleMajorVersionsLoggingReplicas
     expr: >-
-      max by (cluster) (baton_analysis{code="MultipleMajorVersionsLoggingReplicas"})
-      > 0
+      max by (cluster, mysql_cluster)
+      (baton_analysis{code="MultipleMajorVersionsLoggingReplicas"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 30m
     labels:
       code: MultipleMajorVersionsLoggingReplicas
@@ -806,45 +972,56 @@ groups:
         Finish the upgrade. Until then, give the newer servers the promotion rule
         PreferNot.
       runbook_url: docs/analyses.md#multiplemajorversionsloggingreplicas
-      summary: "{{ $labels.cluster }}: The replicas that could be promoted run different release series."
+      summary: "{{ $labels.mysql_cluster }}: The replicas that could be promoted run different release series."
 - name: baton-clusters
   rules:
   - alert: BatonClusterNotReady
     expr: >-
-      max by (cluster) (baton_cluster_condition{type="Ready"}) < 1 unless on
-      (cluster) ALERTS{alertstate="firing",severity="critical",code!=""}
+      (max by (cluster, mysql_cluster)
+      (baton_cluster_health{risk=~"NoWrites|NoConnections"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) or max by
+      (cluster, mysql_cluster) (baton_cluster_condition{type="Ready"} unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1)) < 1 unless on (cluster, mysql_cluster)
+      baton_cluster_health{risk="NotManaged"}) unless on (cluster, mysql_cluster)
+      ALERTS{alertstate="firing",severity="critical",code!=""}
     for: 2m
     labels:
       severity: critical
     annotations:
       description: Check the reason and message of the Ready condition.
       runbook_url: docs/alerts.md#batonclusternotready
-      summary: "{{ $labels.cluster }}: Clients cannot write to the primary, or Baton cannot determine whether they can."
+      summary: "{{ $labels.mysql_cluster }}: Clients cannot write to the primary, or Baton cannot determine whether they can."
   - alert: BatonClusterNotServed
-    expr: max by (cluster) (baton_cluster_condition{type="Stalled"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_condition{type="Stalled"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Read the Stalled condition, and correct the field or Secret that it names.
       runbook_url: docs/alerts.md#batonclusternotserved
-      summary: "{{ $labels.cluster }}: Baton cannot apply the MysqlCluster as configured."
+      summary: "{{ $labels.mysql_cluster }}: Baton cannot apply the MysqlCluster as configured."
   - alert: BatonNotFailoverReady
     expr: >-
-      max by (cluster) (baton_cluster_condition{type="FailoverReady"} == 0 and
-      ignoring (type) baton_cluster_condition{type="Ready"} == 1) and on (cluster) max by
-      (cluster) (baton_cluster_condition{type="Automatic"}) == 1 unless on (cluster) (max
-      by (cluster) (baton_instances{state="desired"}) == 1 and on (cluster) max by
-      (cluster) (baton_cluster_servers) == 1)
+      max by (cluster, mysql_cluster)
+      (baton_cluster_health{risk=~"NoFailover|FailoverAtRisk"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) unless on
+      (cluster, mysql_cluster) baton_cluster_health{level="critical"}
     for: 10m
     labels:
       severity: warning
     annotations:
       description: Read the FailoverReady condition to see what blocks a failover.
       runbook_url: docs/alerts.md#batonnotfailoverready
-      summary: "{{ $labels.cluster }}: The primary is healthy, but Baton could not fail over if it failed now."
+      summary: "{{ $labels.mysql_cluster }}: The primary is healthy, but Baton could not fail over if it failed now."
   - alert: BatonSlowFailover
-    expr: max by (cluster) (baton_cluster_expected_failover_seconds) > 30
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_expected_failover_seconds unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1)) > 30
     for: 5m
     labels:
       severity: warning
@@ -853,54 +1030,67 @@ groups:
         Reduce the write load, or let the replicas apply faster, for example with more
         replica_parallel_workers.
       runbook_url: docs/alerts.md#batonslowfailover
-      summary: "{{ $labels.cluster }}: A failover would take more than 30 seconds, because the replicas have a backlog to apply."
+      summary: "{{ $labels.mysql_cluster }}: A failover would take more than 30 seconds, because the replicas have a backlog to apply."
   - alert: BatonReplicaLag
-    expr: max by (cluster) (baton_cluster_replica_lag_seconds) > 600
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_replica_lag_seconds unless on
+      (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1)) > 600
     for: 10m
     labels:
       severity: warning
     annotations:
       description: Find the replica and check what its applier (SQL) thread is executing.
       runbook_url: docs/alerts.md#batonreplicalag
-      summary: "{{ $labels.cluster }}: A replica is more than 10 minutes behind, so reads from it are stale."
+      summary: "{{ $labels.mysql_cluster }}: A replica is more than 10 minutes behind, so reads from it are stale."
   - alert: BatonRecoveryFailed
-    expr: max by (cluster) (increase(baton_recoveries_total{outcome="failed"}[1h])) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (increase(baton_recoveries_total{outcome="failed"}[1h])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
       description: Read the message in the MysqlFailover record for the remaining manual steps.
       runbook_url: docs/alerts.md#batonrecoveryfailed
-      summary: "{{ $labels.cluster }}: A failover, switchover or other recovery failed in the last hour."
+      summary: "{{ $labels.mysql_cluster }}: A failover, switchover or other recovery failed in the last hour."
   - alert: BatonRecoveryRefused
-    expr: max by (cluster) (increase(baton_recoveries_total{outcome="refused"}[1h])) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (increase(baton_recoveries_total{outcome="refused"}[1h])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
       description: Read the message in the MysqlFailover record for the reason.
       runbook_url: docs/alerts.md#batonrecoveryrefused
-      summary: "{{ $labels.cluster }}: A failover, switchover or other recovery was refused in the last hour."
+      summary: "{{ $labels.mysql_cluster }}: A failover, switchover or other recovery was refused in the last hour."
   - alert: BatonHooksFail
-    expr: sum by (cluster) (increase(baton_hooks_total{outcome="failed"}[1h])) > 0
+    expr: >-
+      sum by (cluster, mysql_cluster)
+      (increase(baton_hooks_total{outcome="failed"}[1h])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
       description: Read the log of the hook's Job, and complete its work manually.
       runbook_url: docs/alerts.md#batonhooksfail
-      summary: "{{ $labels.cluster }}: A hook failed in the last hour, so its notification or change may be missing."
+      summary: "{{ $labels.mysql_cluster }}: A hook failed in the last hour, so its notification or change may be missing."
   - alert: BatonRoutesFail
-    expr: sum by (cluster) (increase(baton_routes_total{outcome="failed"}[10m])) > 0
+    expr: >-
+      sum by (cluster, mysql_cluster)
+      (increase(baton_routes_total{outcome="failed"}[10m])) > 0
     for: 0s
     labels:
       severity: warning
     annotations:
       description: Read the Stalled condition, which names the route and the error.
       runbook_url: docs/alerts.md#batonroutesfail
-      summary: "{{ $labels.cluster }}: Baton failed to update a DNS record, proxy or Service, so clients may reach the wrong server."
+      summary: "{{ $labels.mysql_cluster }}: Baton failed to update a DNS record, proxy or Service, so clients may reach the wrong server."
   - alert: BatonRecovered
-    expr: max by (cluster) (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0
     for: 0s
     labels:
       severity: info
@@ -909,21 +1099,22 @@ groups:
         Review the MysqlFailover record and acknowledge it, so that its cooldown does
         not block a failover.
       runbook_url: docs/alerts.md#batonrecovered
-      summary: "{{ $labels.cluster }}: A failover, switchover or other recovery succeeded in the last hour."
+      summary: "{{ $labels.mysql_cluster }}: A failover, switchover or other recovery succeeded in the last hour."
   - alert: BatonRolloutBlocked
-    expr: max by (cluster) (baton_instances_problem) > 0
+    expr: max by (cluster, mysql_cluster) (baton_instances_problem) > 0
     for: 10m
     labels:
       severity: warning
     annotations:
       description: Read the UpToDate condition, which names the cause.
       runbook_url: docs/alerts.md#batonrolloutblocked
-      summary: "{{ $labels.cluster }}: Baton cannot create or update the instances as the spec asks."
+      summary: "{{ $labels.mysql_cluster }}: Baton cannot create or update the instances as the spec asks."
   - alert: BatonTooFewInstances
     expr: >-
-      max by (cluster) (baton_instances{state="ready"}) < max by (cluster)
-      (baton_instances{state="desired"}) and on (cluster) baton_cluster_condition{type="Ready"}
-      unless on (cluster) baton_instances_stopped == 1 unless on (cluster)
+      max by (cluster, mysql_cluster) (baton_instances{state="ready"}) < max by
+      (cluster, mysql_cluster) (baton_instances{state="desired"}) and on (cluster,
+      mysql_cluster) baton_cluster_condition{type="Ready"} unless on (cluster, mysql_cluster)
+      baton_instances_stopped == 1 unless on (cluster, mysql_cluster)
       changes(baton_instance_clone_progress_percent[15m]) > 0
     for: 15m
     labels:
@@ -931,29 +1122,33 @@ groups:
     annotations:
       description: Find the instance that does not work, and read its problem and its log.
       runbook_url: docs/alerts.md#batontoofewinstances
-      summary: "{{ $labels.cluster }}: Fewer instances work than spec.instances.count asks for."
+      summary: "{{ $labels.mysql_cluster }}: Fewer instances work than spec.instances.count asks for."
   - alert: BatonVolumeNearlyFull
     expr: >-
-      max by (cluster, name) (baton_instance_volume_used_bytes /
-      baton_instance_volume_size_bytes) > 0.85
+      max by (cluster, mysql_cluster, name) (baton_instance_volume_used_bytes /
+      baton_instance_volume_size_bytes) >= 0.85 and on (cluster, mysql_cluster)
+      baton_cluster_health{risk="VolumeFull"} or on (cluster, mysql_cluster) max by (cluster,
+      mysql_cluster) (baton_cluster_health{risk="VolumeFull"} unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
+      baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Raise spec.instances.storage.size, or storage.growTo if it is set.
       runbook_url: docs/alerts.md#batonvolumenearlyfull
-      summary: "{{ $labels.cluster }}: The volume of an instance is more than 85% full. MySQL stops committing when it is full."
+      summary: "{{ $labels.mysql_cluster }}: The volume of an instance is more than 85% full. MySQL stops committing when it is full."
   - alert: BatonRetainedClaims
-    expr: max by (cluster) (baton_instances_retained_claims) > 0
+    expr: max by (cluster, mysql_cluster) (baton_instances_retained_claims) > 0
     for: 30m
     labels:
       severity: warning
     annotations:
       description: Save the data that you need, then delete the PersistentVolumeClaim.
       runbook_url: docs/alerts.md#batonretainedclaims
-      summary: "{{ $labels.cluster }}: Baton kept the volume of a removed instance, because it may hold data that exists nowhere else."
+      summary: "{{ $labels.mysql_cluster }}: Baton kept the volume of a removed instance, because it may hold data that exists nowhere else."
   - alert: BatonNodeLossUnsafe
-    expr: max by (cluster) (baton_instances_crowded{domain="node"}) == 1
+    expr: max by (cluster, mysql_cluster) (baton_instances_crowded{domain="node"}) == 1
     for: 30m
     labels:
       severity: warning
@@ -962,11 +1157,12 @@ groups:
         Add or uncordon a node that the pods can run on. Baton then moves an instance
         there.
       runbook_url: docs/alerts.md#batonnodelossunsafe
-      summary: "{{ $labels.cluster }}: Several instances share a node, and the loss of that node would stop writes."
+      summary: "{{ $labels.mysql_cluster }}: Several instances share a node, and the loss of that node would stop writes."
   - alert: BatonCertificateExpiring
     expr: >-
-      max by (cluster) (baton_instances_certificate_expiry_timestamp_seconds) -
-      time() < 7 * 86400 unless on (cluster) baton_instances_stopped == 1
+      max by (cluster, mysql_cluster)
+      (baton_instances_certificate_expiry_timestamp_seconds) - time() < 7 * 86400 unless on (cluster, mysql_cluster)
+      baton_instances_stopped == 1
     for: 1h
     labels:
       severity: warning
@@ -975,36 +1171,44 @@ groups:
         Renew the Secret in spec.instances.certificateSecretName, or read the UpToDate
         condition.
       runbook_url: docs/alerts.md#batoncertificateexpiring
-      summary: "{{ $labels.cluster }}: The certificate of the instances expires in less than 7 days."
+      summary: "{{ $labels.mysql_cluster }}: The certificate of the instances expires in less than 7 days."
   - alert: BatonBackupLate
-    expr: max by (cluster) (baton_backup_problem{reason!="RestoreTestFailed"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="BackupLate"} unless
+      on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1h
     labels:
       severity: warning
     annotations:
       description: Read the BackedUp condition and the newest MysqlBackup.
       runbook_url: docs/alerts.md#batonbackuplate
-      summary: "{{ $labels.cluster }}: The cluster has no backup, its last backup has failed, or a scheduled one is overdue."
+      summary: "{{ $labels.mysql_cluster }}: The cluster has no backup, its last backup has failed, or a scheduled one is overdue."
   - alert: BatonArchiveStalled
-    expr: max by (cluster) (baton_archive_problem) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="ArchiveStalled"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
+      (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Read the Archiving condition, which names the cause.
       runbook_url: docs/alerts.md#batonarchivestalled
-      summary: "{{ $labels.cluster }}: The newest transactions cannot be restored from the repository."
+      summary: "{{ $labels.mysql_cluster }}: The newest transactions cannot be restored from the repository."
   - alert: BatonProxyNotReady
-    expr: max by (cluster) (baton_proxy_problem) > 0
+    expr: max by (cluster, mysql_cluster) (baton_proxy_problem) > 0
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Read the ProxyReady condition, which names the cause.
       runbook_url: docs/alerts.md#batonproxynotready
-      summary: "{{ $labels.cluster }}: Not all pods of Baton's proxy work, so the next switchover or pod failure may close connections."
+      summary: "{{ $labels.mysql_cluster }}: Not all pods of Baton's proxy work, so the next switchover or pod failure may close connections."
   - alert: BatonProxyFull
-    expr: sum by (cluster) (increase(baton_proxy_refused_connections_total[5m])) > 0
+    expr: >-
+      sum by (cluster, mysql_cluster)
+      (increase(baton_proxy_refused_connections_total[5m])) > 0
     for: 1m
     labels:
       severity: warning
@@ -1013,40 +1217,47 @@ groups:
         Raise routing.proxy.maxConnections or routing.proxy.replicas, or find the
         client that leaks connections.
       runbook_url: docs/alerts.md#batonproxyfull
-      summary: "{{ $labels.cluster }}: Baton's proxy refuses clients, because it has its largest number of connections."
+      summary: "{{ $labels.mysql_cluster }}: Baton's proxy refuses clients, because it has its largest number of connections."
   - alert: BatonRestoreTestFailed
-    expr: max by (cluster) (baton_backup_problem{reason="RestoreTestFailed"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="RestoreTestFailed"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1m
     labels:
       severity: warning
     annotations:
       description: Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.
       runbook_url: docs/alerts.md#batonrestoretestfailed
-      summary: "{{ $labels.cluster }}: The last restore test has failed, so a real restore may fail too."
+      summary: "{{ $labels.mysql_cluster }}: The last restore test has failed, so a real restore may fail too."
   - alert: BatonRestoreTooSlow
     expr: >-
-      max by (cluster) (baton_restore_expected_seconds) > max by (cluster)
-      (baton_restore_limit_seconds)
+      max by (cluster, mysql_cluster) (baton_restore_expected_seconds) > max by
+      (cluster, mysql_cluster) (baton_restore_limit_seconds)
     for: 15m
     labels:
       severity: warning
     annotations:
       description: Run kubectl baton backup, and schedule backups more often.
       runbook_url: docs/alerts.md#batonrestoretooslow
-      summary: "{{ $labels.cluster }}: Restoring the latest state would take longer than spec.backup.restoreTimeLimit."
+      summary: "{{ $labels.mysql_cluster }}: Restoring the latest state would take longer than spec.backup.restoreTimeLimit."
   - alert: BatonStandbyNotReady
     expr: >-
-      max by (cluster, reason) (baton_standby_problem{reason!~"Copying|Comparing"}) >
-      0
+      max by (cluster, mysql_cluster) (baton_cluster_health{risk="StandbyNotReady"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
     annotations:
       description: Read the condition StandbyReady and status.standby.wouldLose.
       runbook_url: docs/alerts.md#batonstandbynotready
-      summary: "{{ $labels.cluster }}: The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the commits of the last baton_standby_lag_seconds."
+      summary: "{{ $labels.mysql_cluster }}: The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the commits of the last baton_standby_lag_seconds."
   - alert: BatonBothSidesWritable
-    expr: max by (cluster) (baton_standby_problem{reason="BothPrimary"}) > 0
+    expr: >-
+      max by (cluster, mysql_cluster)
+      (baton_cluster_health{risk="TwoPrimaries",code=""} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1m
     labels:
       severity: critical
@@ -1055,4 +1266,4 @@ groups:
         Set spec.standby.role to Standby on the side that was replaced, or keep its
         clients away.
       runbook_url: docs/alerts.md#batonbothsideswritable
-      summary: "{{ $labels.cluster }}: The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept."
+      summary: "{{ $labels.mysql_cluster }}: The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept."
