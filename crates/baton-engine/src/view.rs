@@ -18,7 +18,7 @@ use baton_core::{
     model::{
         durability::Durability,
         id::{self, ServerAddr},
-        observation::{Channel, Failure, Observation, Receiver},
+        observation::{Channel, Failure, FailureKind, Observation, Receiver},
         policy::{Policy, PromotionRule},
         snapshot::{Reach, ServerState, Snapshot},
         topology::Topology,
@@ -177,7 +177,7 @@ fn server(
             .failure
             .as_ref()
             .or(refuses_new)
-            .map(|failure| format!("{}; hint: {}", failure.shown(), failure.kind.hint())),
+            .map(|failure| format!("{}; hint: {}", failure.shown(), hint(policy, addr, failure))),
     );
     problems.extend(state.answering().and_then(receiver_errors::of_server));
     problems.extend(quarantined.iter().filter(|one| one.server == *addr).map(quarantine));
@@ -205,6 +205,15 @@ fn server(
         rebuilding: policy.rebuilding.contains(addr),
         tls: seen.is_some_and(|seen| seen.setup.tls),
         problems,
+    }
+}
+
+/// Returns the advice for a failed probe. Baton sets the address, the accounts and the options of an instance itself.
+fn hint(policy: &Policy, addr: &ServerAddr, failure: &Failure) -> &'static str {
+    let is_instance = policy.servers.get(addr).is_some_and(|facts| facts.instance.is_some());
+    match is_instance && failure.kind != FailureKind::Saturated {
+        true => "check the pod's log and its node",
+        false => failure.kind.hint(),
     }
 }
 
@@ -243,7 +252,9 @@ fn writable(snapshot: &Snapshot, primary: Option<&ServerAddr>, recovering: Optio
         }
         Some(record) => {
             let kind = if record.cause.is_switchover() { "switchover" } else { "failover" };
-            return ConditionValue::new(Some(false), "FailingOver", format!("a {kind} is replacing primary {addr}"));
+            // The probes can show the new primary before the record of a Job shows its promotion.
+            let message = format!("a {kind} is replacing primary {}", record.old_primary);
+            return ConditionValue::new(Some(false), "FailingOver", message);
         }
         None => {}
     }

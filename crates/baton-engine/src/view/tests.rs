@@ -163,6 +163,28 @@ fn writable_is_false_until_promotion_even_if_the_old_primary_is_alive() {
 }
 
 #[test]
+fn running_failover_names_the_old_primary_although_the_probes_show_the_new_one() {
+    let mut record = baton_core::testing::record::recovery(7, "baton-0", &addr("p"));
+    record.phase = baton_core::failover::recovery::Phase::Promoting;
+    let condition = writable(&Cluster::primary_and_replicas(1).look(), Some(&addr("r1")), Some(&record));
+    assert_eq!(condition.message, "a failover is replacing primary p:3306");
+}
+
+#[test]
+fn unresponsive_instance_gets_no_hint_about_settings_that_baton_makes() {
+    use baton_core::model::policy::{InstanceRole, ServerFacts};
+    let (mut cluster, mut policy) = (Cluster::primary_and_replicas(3), policy());
+    cluster.look();
+    cluster.fail("r1", FailureKind::Silent);
+    cluster.fail("r2", FailureKind::Silent);
+    policy.servers.insert(addr("r1"), ServerFacts { instance: Some(InstanceRole::Member), ..ServerFacts::default() });
+    let view = status(&cluster.look(), &policy);
+    let problems = |name| view.servers.iter().find(|it| it.addr == addr(name)).unwrap().problems.join("; ");
+    assert!(problems("r1").ends_with("hint: check the pod's log and its node"), "{}", problems("r1"));
+    assert!(problems("r2").contains("reverse DNS"), "{}", problems("r2"));
+}
+
+#[test]
 fn maintenance_is_a_condition() {
     let mut policy = policy();
     policy.maintenance.insert(addr("r1"));

@@ -54,7 +54,7 @@ impl FailureKind {
             Self::Refused => "check that MySQL is running and listens on this port",
             Self::Silent => {
                 "check whether the server hangs or waits for reverse DNS (set skip_name_resolve), or a firewall, proxy or service mesh \
-                 blocks the connection (docs/nodes.md#service-meshes)"
+                 blocks the connection"
             }
             Self::Credentials => {
                 "check the Secret in spec.credentials, and that the account may connect from the operator's pods"
