@@ -8,8 +8,9 @@ pub(super) mod workload;
 
 use std::collections::BTreeMap;
 
+use baton_client::render::health::UNDER_MAINTENANCE;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::{
     controllers::{
@@ -156,11 +157,20 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
         let message = "the operator does not manage the proxies while the cluster is stopped or rejected";
         wanted.push(DesiredCondition::new(PROXY_READY, Truth::Unknown, "NotManaged", message));
     }
-    status.conditions = conditions::render(&previous.conditions, &wanted, input.generation, now);
+    let continued = previous.conditions.iter().filter(|old| !wanted.iter().any(|new| ends_intended_state(old, new)));
+    status.conditions = conditions::render(&Vec::from_iter(continued.cloned()), &wanted, input.generation, now);
     if warning(input).is_none() {
         status.conditions.retain(|condition| condition.type_ != SPEC_WARNING);
     }
     status
+}
+
+/// Checks whether a condition leaves a state that the user asked for. It then gets a new transition time even if it stays
+/// false, so that a problem does not have the age of the pause before it.
+fn ends_intended_state(old: &Condition, new: &DesiredCondition) -> bool {
+    let is_disabled = |reason: &str| old.type_ == "FailoverReady" && Reason::disables_failover(reason);
+    let is_intended = |reason: &str| is_disabled(reason) || [CREATING, STOPPED].contains(&reason);
+    old.type_ == new.type_ && is_intended(&old.reason) && !is_intended(&new.reason)
 }
 
 fn render_view(status: &mut MysqlClusterStatus, view: &ClusterView, previous: &MysqlClusterStatus, now: Timestamp) {
@@ -237,7 +247,7 @@ pub(super) fn effective(spec: &MysqlClusterSpec) -> EffectiveSettings {
 fn server(view: &ServerView) -> ServerStatus {
     let mut problems = view.problems.clone();
     if view.maintenance {
-        problems.push("under maintenance".to_owned());
+        problems.push(UNDER_MAINTENANCE.to_owned());
     }
     if view.rebuilding {
         problems.push("being rebuilt from a clone; see status.quarantined".to_owned());

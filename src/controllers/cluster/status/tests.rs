@@ -141,6 +141,18 @@ fn unchanged_state_renders_an_equal_status() {
 }
 
 #[test]
+fn problem_after_a_pause_does_not_have_the_age_of_the_pause() {
+    let (mut input, mut status) = (shown(), MysqlClusterStatus::default());
+    for (second, reason, since) in [(1, "Paused", 1), (2, "Paused", 1), (3, "NoCandidate", 3), (4, "CannotFence", 3)] {
+        let readiness = &mut input.view.as_mut().unwrap().readiness;
+        (readiness.ready, readiness.reason) = (false, reason);
+        status = render(&input, &status, at(second));
+        let found = status.conditions.iter().find(|it| it.type_ == "FailoverReady").unwrap();
+        assert_eq!(found.last_transition_time.0, at(since), "{reason}");
+    }
+}
+
+#[test]
 fn epoch_never_decreases() {
     let mut previous = render(&shown(), &MysqlClusterStatus::default(), at(1));
     previous.epoch = Some(9);
