@@ -79,11 +79,7 @@ impl Rendering<'_> {
             ready: format!("{ready}/{}", cluster.spec.count),
             updated: u32::try_from(plan.updated).unwrap_or(u32::MAX),
             selector: format!("{LABEL_CLUSTER}={},{}", cluster.key.name, names::LABEL_INSTANCE),
-            progress: plan
-                .problem
-                .as_ref()
-                .map(|problem| format!("blocked: {}", problem.cause))
-                .or_else(|| plan.progress.clone()),
+            progress: progress(plan),
             problem: plan.problem.as_ref().map(|found| problem(found, cluster.rollout.problem.as_ref(), self.now)),
             last_number: plan.records.keys().copied().fold(self.state.last_number, u32::max),
             revision: plan.target.as_ref().map(|target| target.name.clone()),
@@ -148,8 +144,20 @@ impl Rendering<'_> {
     }
 }
 
+/// Returns `status.rollout.progress`. The fault of an instance blocks nothing unless a change is under way.
+fn progress(plan: &Plan) -> Option<String> {
+    let target = plan.target.as_ref().map(|target| &target.name);
+    let is_settled =
+        plan.records.values().all(|it| it.membership == Membership::Member && it.revision.as_ref() == target);
+    let blocking = plan.problem.as_ref().filter(|problem| !is_settled || plan.faults.values().all(|it| it != *problem));
+    blocking.map(|problem| format!("blocked: {}", problem.cause)).or_else(|| plan.progress.clone())
+}
+
 fn activity(instance: &Instance, stopped: bool) -> &'static str {
     let Some(pod) = &instance.pod else { return if stopped { "Stopped" } else { "Pending" } };
+    // A joining instance may not have been probed yet.
+    let is_silent =
+        instance.record.membership == Membership::Member && instance.server.as_ref().is_some_and(|it| !it.responds);
     match instance.report.as_ref().map(|report| report.phase) {
         _ if pod.deleting => "Stopping",
         _ if instance.report.as_ref().is_some_and(|report| report.restoring.is_some()) => "Restoring",
@@ -160,6 +168,7 @@ fn activity(instance: &Instance, stopped: bool) -> &'static str {
         Some(Phase::Stopping) => "Stopping",
         _ if instance.warming().is_some() => members::WARMING_UP,
         _ if instance.works() => members::RUNNING,
+        Some(Phase::Running | Phase::Unknown) if is_silent => "Unreachable",
         Some(Phase::Running | Phase::Unknown) => "CatchingUp",
         None => "Pending",
     }
@@ -228,6 +237,41 @@ mod tests {
         };
         assert_eq!(fault(Cause::Unreachable), Some((Cause::Unreachable, 90_000)));
         assert_eq!(fault(Cause::VolumeFull), Some((Cause::VolumeFull, 30_000)));
+    }
+
+    #[test]
+    fn fault_of_an_instance_blocks_only_a_change_that_is_under_way() {
+        let fault = Problem::new(Cause::Unreachable, "timeout");
+        for (membership, expected) in [(Membership::Member, "waiting"), (Membership::Joining, "blocked: Unreachable")] {
+            let plan = Plan {
+                records: [(1, Record { membership, revision: None, version: None })].into(),
+                faults: [(1, fault.clone())].into(),
+                problem: Some(fault.clone()),
+                progress: Some("waiting".to_owned()),
+                ..Plan::default()
+            };
+            assert_eq!(progress(&plan).as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn member_whose_server_does_not_respond_is_not_catching_up() {
+        use crate::core::instances::{
+            protocol::Report,
+            state::{Pod, Server},
+        };
+        for (responds, expected) in [(false, "Unreachable"), (true, "CatchingUp")] {
+            let instance = Instance {
+                number: 1,
+                record: Record { membership: Membership::Member, revision: None, version: None },
+                last_fault: None,
+                claim: None,
+                pod: Some(Pod { hash: String::new(), deleting: false, ended: false, address: None, problem: None }),
+                report: Some(Report { phase: Phase::Running, ..Report::default() }),
+                server: Some(Server { responds, ..Server::default() }),
+            };
+            assert_eq!(activity(&instance, false), expected);
+        }
     }
 
     #[test]

@@ -20,8 +20,8 @@ pub struct InstanceStatus {
     /// Member: a full member. Leaving: being removed; it serves no reads and cannot be promoted.
     pub membership: Membership,
 
-    /// Current activity: Pending, Initializing, Restoring, Cloning, Starting, WarmingUp, CatchingUp, Running, Stopping,
-    /// Stopped or Failed.
+    /// Current activity: Pending, Initializing, Restoring, Cloning, Starting, WarmingUp, CatchingUp, Running,
+    /// Unreachable, Stopping, Stopped or Failed.
     pub state: String,
 
     /// Primary or Replica. Absent if the instance is not part of the replication topology.
