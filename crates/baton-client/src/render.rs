@@ -13,6 +13,8 @@ pub mod operation;
 #[doc(hidden)]
 pub mod pods;
 pub mod record;
+mod steps;
+pub mod switchover;
 pub mod times;
 pub mod tree;
 

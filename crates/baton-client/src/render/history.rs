@@ -13,7 +13,7 @@ use baton_core::failover::recovery::SWITCHOVER;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::{pods::PodNames, record};
+use super::{pods::PodNames, record, switchover::Rollback};
 
 /// Summary of one failover or switchover. A string is empty if its value is not known yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +85,10 @@ pub fn named_entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover],
 fn of_record(found: &MysqlFailover) -> Entry {
     let status = found.status.clone().unwrap_or_default();
     let cause = &found.spec.cause;
+    let (outcome, message) = match Rollback::of(found) {
+        Some(_) => (format!("{:?}", SwitchoverPhase::RolledBack), record::result(found)),
+        None => (status.phase.map_or("waiting".to_owned(), |it| format!("{it:?}")), status.message.unwrap_or_default()),
+    };
     let (analysis, from) = match found.is_first_start() {
         true => ("FirstStart".to_owned(), None),
         false => (cause.analysis.clone(), status.old_primary.clone().or_else(|| cause.server.clone())),
@@ -98,10 +102,10 @@ fn of_record(found: &MysqlFailover) -> Entry {
         to: status.new_primary.clone().unwrap_or_default(),
         block_ms: record::block_ms(found),
         lost: record::lost(found),
-        outcome: status.phase.map_or("waiting".to_owned(), |phase| format!("{phase:?}")),
+        outcome,
         noted: record::acknowledged_by(found),
         reason: cause.reason.clone().unwrap_or_default(),
-        message: status.message.unwrap_or_default(),
+        message,
     }
 }
 

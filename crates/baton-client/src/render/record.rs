@@ -15,7 +15,7 @@ use baton_core::failover::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::times;
+use super::{steps, switchover::Rollback, times};
 use crate::records::{history::kind, translate::recovery_of};
 
 /// Maximum length of a `MysqlFailover`'s `spec.cause.reason`, in characters.
@@ -59,6 +59,9 @@ pub fn is_switchover(record: &MysqlFailover) -> bool {
 pub fn block_ms(record: &MysqlFailover) -> Option<i64> {
     if record.is_first_start() {
         return None;
+    }
+    if let Some(rollback) = Rollback::of(record) {
+        return Some(rollback.block_ms);
     }
     if is_switchover(record) {
         let block_ms = recovery_of(record).ok().as_ref().and_then(write_block_ms)?;
@@ -114,6 +117,9 @@ pub fn result(record: &MysqlFailover) -> String {
     let message = status.message.as_deref().unwrap_or(NO_REASON);
     match phase {
         FailoverPhase::Refused => format!("refused, the primary is unchanged: {message}"),
+        FailoverPhase::Failed if let Some(rollback) = Rollback::of(record) => {
+            format!("rolled back; {}: {message}", rollback.effect(status.old_primary.as_deref().unwrap_or_default()))
+        }
         FailoverPhase::Failed => format!("failed: {message}"),
         FailoverPhase::Pending | FailoverPhase::Fencing | FailoverPhase::Choosing | FailoverPhase::Promoting => {
             let waits = status.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
@@ -174,7 +180,7 @@ pub fn brief(record: &MysqlFailover, now: Timestamp) -> String {
     format!("MysqlFailover {}{ago}: {}; {}", record.name_any(), cause(record), result(record))
 }
 
-/// Describes a recovery step, for example `StopReceiver on db-2:3306 done in 8 ms`.
+/// Describes a recovery step, for example `db-2:3306: stop the receiver thread, done in 8 ms`.
 #[must_use]
 pub fn step(step: &StepStatus) -> String {
     let took = times::took(step.took_ms);
@@ -185,7 +191,7 @@ pub fn step(step: &StepStatus) -> String {
             format!("failed after {took}: {}", step.reason.as_deref().unwrap_or(NO_REASON))
         }
     };
-    format!("{} on {} {ended}", step.step, step.server)
+    format!("{}: {}, {ended}", step.server, steps::description(&step.step))
 }
 
 /// Describes the verdict on a promotion candidate, for example `db-2:3306 was chosen: rule Prefer`.
