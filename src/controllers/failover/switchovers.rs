@@ -8,7 +8,7 @@ mod tests;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use baton_client::records::translate::recovery_of;
+use baton_client::{records::translate::recovery_of, render::switchover::phase_of};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{Api, Client, ResourceExt, api::PostParams, core::DeserializeGuard};
@@ -21,14 +21,11 @@ use super::records::{
 use crate::{
     core::{
         failover::{
-            recovery::{Outcome, Recovery, StepRecord, Switchover},
+            recovery::Switchover,
             request::Request,
             switchover::{Check, Checked, SwitchoverOptions, write_block_ms},
         },
-        model::{
-            action::Action,
-            id::{ClusterKey, ServerAddr},
-        },
+        model::id::{ClusterKey, ServerAddr},
     },
     engine::ports::JournalError,
     k8s::{
@@ -169,34 +166,6 @@ fn record_of<'a>(uid: &str, records: &'a [MysqlFailover]) -> Option<&'a MysqlFai
         switchover.is_some_and(|switchover| switchover.uid == uid)
     };
     records.iter().find(of)
-}
-
-/// Derives the phase of a switchover from the recovery in its `MysqlFailover` record.
-fn phase_of(recovery: &Recovery) -> SwitchoverPhase {
-    let of_old =
-        |step: &&StepRecord| step.server == recovery.old_primary && (blocks_writes(step) || shows_writable(step));
-    let last = recovery.steps.iter().rfind(of_old);
-    match recovery.phase {
-        phase if phase.promoted() => SwitchoverPhase::Succeeded,
-        phase if !phase.finished() => SwitchoverPhase::Running,
-        // No other server was promoted, and the old primary was either never made read-only or was made writable again.
-        _ if last.is_none_or(shows_writable) => SwitchoverPhase::RolledBack,
-        _ => SwitchoverPhase::Failed,
-    }
-}
-
-/// Checks whether a switchover step may have stopped the server from accepting writes. A failed `BlockWrites` does not
-/// count, because a server that declines it stays writable.
-fn blocks_writes(step: &StepRecord) -> bool {
-    let blocked = step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done;
-    blocked || step.step == Action::Fence.name() || step.step == Action::SetReadOnly.name()
-}
-
-/// Checks whether a step shows that the server accepts writes. A successful probe counts: an executor that takes over
-/// probes the old primary, and abandons the switchover immediately only if it is writable.
-fn shows_writable(step: &StepRecord) -> bool {
-    let open = [Action::Unfence.name(), Action::Look.name()];
-    open.contains(&step.step.as_str()) && step.outcome == Outcome::Done
 }
 
 /// Returns the new status of a switchover, derived from its `MysqlFailover` record, or `Pending` while `spec.notBefore`

@@ -5,9 +5,12 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{
     controllers::failover::retention,
-    core::failover::{
-        hook::{Event, Run},
-        recovery::Phase,
+    core::{
+        failover::{
+            hook::{Event, Run},
+            recovery::{Outcome, Phase, Recovery, StepRecord},
+        },
+        model::action::Action,
     },
     k8s::jobs,
     testing::{api_server::ApiServer, record::recovery, snapshot::addr},
