@@ -12,6 +12,7 @@ use kube::{Api, Client, api::PostParams};
 use super::{
     apply::owned_by,
     deadline::{CallError, call},
+    render::pods::PodNames,
 };
 
 /// Maximum number of compare-and-swap attempts when other writers cause conflicts.
@@ -31,8 +32,10 @@ pub async fn registered(client: &Client, namespace: &str, name: &str) -> Result<
     }
 }
 
-/// Applies `change` to a cluster's registration, and adds an audit entry by the user `user` for each difference. Returns
-/// the resulting spec. If the registration does not exist, it is created with the `MysqlCluster` `uid` as its owner.
+/// Applies `change` to a cluster's registration, and adds an audit entry by the user `user` for each difference, with
+/// the server's name in `pods`. Returns the resulting spec.
+///
+/// If the registration does not exist, it is created with the `MysqlCluster` `uid` as its owner.
 ///
 /// # Errors
 /// A message for the user if `change` fails, or if the write failed or its result is unknown.
@@ -40,7 +43,7 @@ pub async fn register(
     client: &Client,
     cluster: &ClusterKey,
     uid: &str,
-    user: &str,
+    (user, pods): (&str, &PodNames),
     change: &(dyn Fn(&mut MysqlRegistrationSpec) -> Result<(), String> + Send + Sync),
 ) -> Result<MysqlRegistrationSpec, String> {
     let api: Api<MysqlRegistration> = Api::namespaced(client.clone(), &cluster.namespace);
@@ -49,7 +52,10 @@ pub async fn register(
         let read = call("read the MysqlRegistration", api.get_opt(&cluster.name)).await;
         let found = read.map_err(|error| error.to_string())?;
         let before = found.as_ref().map(|found| found.spec.clone()).unwrap_or_default();
-        let spec = before.changed(Timestamp::now(), user, change)?;
+        let mut spec = before.changed(Timestamp::now(), user, change)?;
+        for entry in spec.changes.iter_mut().filter(|entry| entry.pod.is_none() && !before.changes.contains(entry)) {
+            entry.pod = entry.server.as_deref().and_then(|server| pods.name(server)).map(str::to_owned);
+        }
         if spec == before {
             return Ok(spec);
         }
@@ -91,7 +97,7 @@ pub async fn append_audit_entry(
         registered.changes.push(entry.clone());
         Ok(())
     };
-    let written = register(client, cluster, uid, &entry.by, &add).await;
+    let written = register(client, cluster, uid, (&entry.by, &PodNames::default()), &add).await;
     written.map(drop).map_err(|reason| format!("the change was applied, but its audit entry may be missing: {reason}"))
 }
 
@@ -126,13 +132,29 @@ mod tests {
             spec.alias = Some("web".to_owned());
             Ok(())
         };
-        register(&server.client(), &key(), "u", "ann", &change).await.unwrap();
-        register(&server.client(), &key(), "u", "bob", &change).await.unwrap();
+        register(&server.client(), &key(), "u", ("ann", &PodNames::default()), &change).await.unwrap();
+        register(&server.client(), &key(), "u", ("bob", &PodNames::default()), &change).await.unwrap();
         assert_eq!(server.writes().len(), 1, "an unchanged spec is not written");
         let mut stored = server.object("mysqlregistrations", "default", "shop").unwrap()["spec"].clone();
         let changes = stored.as_object_mut().unwrap().remove("changes").unwrap();
         assert_eq!(stored, json!({ "alias": "web", "pools": [pool("new", "2999-01-01T00:00:00Z")] }));
         assert_eq!((changes.as_array().unwrap().len(), &changes[0]["by"]), (1, &json!("ann")), "{changes}");
+    }
+
+    #[tokio::test]
+    async fn audit_entry_keeps_the_name_that_its_pod_had() {
+        let server = ApiServer::new();
+        for pod in ["shop-3", "shop-4"] {
+            let pods = PodNames::stored(&[("10.0.0.3:3306".to_owned(), pod.to_owned())].into());
+            let tag = json!({ "server": "10.0.0.3:3306", "name": pod, "value": "" });
+            let change = |spec: &mut MysqlRegistrationSpec| {
+                spec.tags.push(serde_json::from_value(tag.clone()).unwrap());
+                Ok(())
+            };
+            register(&server.client(), &key(), "u", ("ann", &pods), &change).await.unwrap();
+        }
+        let changes = registered(&server.client(), "default", "shop").await.unwrap().changes;
+        assert_eq!(Vec::from_iter(changes.iter().map(|it| it.pod.as_deref())), [Some("shop-3"), Some("shop-4")]);
     }
 
     #[tokio::test]
@@ -170,14 +192,18 @@ mod tests {
             }
         };
         let (one, other) = (tag("one"), tag("other"));
-        let both =
-            futures::join!(register(&client, &key, "u", "ann", &one), register(&client, &key, "u", "bob", &other));
+        let pods = PodNames::default();
+        let both = futures::join!(
+            register(&client, &key, "u", ("ann", &pods), &one),
+            register(&client, &key, "u", ("bob", &pods), &other)
+        );
         assert!(both.0.is_ok() && both.1.is_ok(), "{both:?}");
         let stored = server.object("mysqlregistrations", "default", "shop").unwrap();
         assert_eq!(stored["spec"]["tags"].as_array().unwrap().len(), 2);
         assert_eq!(stored["metadata"]["ownerReferences"][0]["uid"], "u", "the cluster owns the registration");
         assert_eq!(stored["spec"]["changes"].as_array().unwrap().len(), 2, "each change has an audit entry");
-        let refused = register(&client, &key, "u", "ann", &|_: &mut _| Err("no".to_owned())).await;
+        let refused =
+            register(&client, &key, "u", ("ann", &PodNames::default()), &|_: &mut _| Err("no".to_owned())).await;
         assert_eq!(refused, Err("no".to_owned()));
         assert!(server.writes().iter().all(|call| call.verb != Verb::Patch));
     }

@@ -86,5 +86,8 @@ async fn end_registered(
     };
     let key = ClusterKey { namespace: access.namespace.clone(), name: cluster.to_owned() };
     let uid = object.metadata.uid.unwrap_or_default();
-    registrations::register(&access.client, &key, &uid, who, &end).await.map(drop).map_err(PluginError::Registration)
+    registrations::register(&access.client, &key, &uid, (who, pods), &end)
+        .await
+        .map(drop)
+        .map_err(PluginError::Registration)
 }

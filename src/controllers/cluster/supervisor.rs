@@ -337,7 +337,7 @@ fn ports(
             .with_finalizers(shared.limiter.clone())
             .with_pods(pods.clone()),
         switchovers: Switchovers::new(&shared.client, &key.namespace),
-        operations: Some(Operations::new(&shared.client, &key.namespace)),
+        operations: Some(Operations::new(&shared.client, &key.namespace).with_pods(pods.clone())),
         routing,
         proxies: Some(proxies),
         hooks: Some(hooks),

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
 
-use super::records::update_error;
+use super::records::{pods::KnownPods, update_error};
 use crate::{
     core::maintain::operation::{Kept, Operation, Phase, Report},
     engine::ports::JournalError,
@@ -83,6 +83,7 @@ fn render_status(object: &MysqlOperation, report: &Report) -> MysqlOperationStat
         phase: Some(phase),
         message: Some(message.to_owned()).filter(|message| !message.is_empty()),
         kept: report.kept.as_ref().map(kept).or(before.kept),
+        pods: before.pods,
         steps: before.steps.into_iter().chain(report.steps.iter().map(step_of)).collect(),
         conditions: conditions::render(&before.conditions, &wanted, object.metadata.generation, Timestamp::now()),
     }
@@ -92,13 +93,19 @@ fn render_status(object: &MysqlOperation, report: &Report) -> MysqlOperationStat
 #[derive(Debug, Clone)]
 pub struct Operations {
     api: Api<MysqlOperation>,
+    pods: KnownPods,
 }
 
 impl Operations {
     /// Creates the client for one namespace.
     #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
-        Self { api: Api::namespaced(client.clone(), namespace) }
+        Self { api: Api::namespaced(client.clone(), namespace), pods: KnownPods::default() }
+    }
+
+    /// Makes this client store the names in `pods` with the first progress of an operation.
+    pub(crate) fn with_pods(self, pods: KnownPods) -> Self {
+        Self { pods, ..self }
     }
 
     /// Writes the progress of an operation to its status.
@@ -112,7 +119,11 @@ impl Operations {
             if is_finished(object) || object.uid().as_ref() != Some(&report.uid) {
                 return Err(JournalError::Lost(format!("MysqlOperation {name} has finished or was deleted")));
             }
-            Ok(Some(render_status(object, report)))
+            let mut status = render_status(object, report);
+            if status.pods.is_empty() {
+                status.pods = self.pods.of(object.spec.source.iter().chain([&object.spec.server]));
+            }
+            Ok(Some(status))
         };
         match update(&self.api, name, CALL, change).await {
             // The API server rejected the write, and would reject a retry too.
@@ -120,6 +131,36 @@ impl Operations {
                 Err(JournalError::Lost(error.to_string()))
             }
             updated => updated.map(drop).map_err(|error| update_error("MysqlOperation", name, error)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        core::model::policy::ServerFacts,
+        testing::{api_server::ApiServer, snapshot::addr},
+    };
+
+    #[tokio::test]
+    async fn operation_keeps_the_name_of_the_pod_on_which_it_began() {
+        let (server, pods) = (ApiServer::new(), KnownPods::default());
+        let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlOperation",
+            "metadata": { "name": "stop", "namespace": "prod" },
+            "spec": { "clusterName": "shop", "action": "StopReplica", "server": "r1:3306" } });
+        server.put("mysqloperations", &object);
+        let stored = || server.object("mysqloperations", "prod", "stop").unwrap();
+        let operations = Operations::new(&server.client(), "prod").with_pods(pods.clone());
+        for (pod, phase) in [("shop-3", Phase::Running), ("shop-4", Phase::Succeeded)] {
+            let facts = ServerFacts { pod_name: Some(pod.to_owned()), ..ServerFacts::default() };
+            pods.update(&[(addr("r1"), facts)].into(), |_| false);
+            let (name, uid) = ("stop".to_owned(), stored()["metadata"]["uid"].as_str().unwrap().to_owned());
+            let report = Report { name, uid, phase, message: String::new(), steps: Vec::new(), kept: None };
+            operations.report(&report).await.unwrap();
+            assert_eq!(stored()["status"]["pods"], json!({ "r1:3306": "shop-3" }));
         }
     }
 }

@@ -269,7 +269,8 @@ impl Clusters for ApiBackend {
             let uid = resources.borrow().desired.as_ref().map(|desired| desired.uid.clone());
             let uid =
                 uid.ok_or_else(|| format!("the operator has rejected MysqlCluster {cluster}; check its conditions"))?;
-            let written = registrations::register(&self.client, &cluster, &uid, &caller_name(), &change).await?;
+            let (user, pods) = (caller_name(), self.pod_names(&cluster));
+            let written = registrations::register(&self.client, &cluster, &uid, (&user, &pods), &change).await?;
             let in_effect =
                 |resources: &ClusterResources| resources.desired.as_ref().is_some_and(|now| *now.registered == written);
             // The change is persisted. If the watch is slow, it takes effect later, so a timeout here is not an error.

@@ -6,7 +6,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use baton_client::{changes, registrations};
+use baton_client::{changes, registrations, render::pods::PodNames};
 use futures::{
     FutureExt,
     future::{BoxFuture, join_all},
@@ -17,7 +17,7 @@ use serde_json::json;
 use super::orchestrator::{ApiBackend, caller_name};
 use crate::{
     controllers::model::resources::Objects,
-    core::model::id::ClusterKey,
+    core::model::{id::ClusterKey, snapshot::Snapshot},
     engine::ports::Clock,
     http::{
         orchestrator::{ActionResult, Clusters, health::Node, operations::ActionRequest},
@@ -45,6 +45,12 @@ fn audit_entry(change: &Change, now: Timestamp) -> Option<AuditEntry> {
 }
 
 impl ApiBackend {
+    /// Returns the current pod names of a cluster's servers.
+    pub(super) fn pod_names(&self, key: &ClusterKey) -> PodNames {
+        let desired = self.registry.resources(key).desired;
+        desired.map(|desired| PodNames::from_cache(&desired.policy, &Snapshot::default())).unwrap_or_default()
+    }
+
     /// Collects the data of one cluster. With `allow_cached`, a recently cached state is accepted.
     async fn cluster(&self, key: ClusterKey, object: Arc<MysqlCluster>, allow_cached: bool) -> Cluster {
         let picture = match self.registry.handle(&key) {
@@ -81,7 +87,9 @@ impl ApiBackend {
             }
         };
         done.map_err(|error| error.to_string())?;
-        let Some(audit_entry) = audit_entry.filter(|_| changed.into_inner()) else { return Ok(()) };
+        let Some(mut audit_entry) = audit_entry.filter(|_| changed.into_inner()) else { return Ok(()) };
+        let pods = self.pod_names(key);
+        audit_entry.pod = audit_entry.server.as_deref().and_then(|server| pods.name(server)).map(str::to_owned);
         let uid = self.known.borrow().get(key).and_then(|object| object.metadata.uid.clone());
         registrations::append_audit_entry(&self.client, key, &uid.unwrap_or_default(), &audit_entry).await
     }

@@ -1,6 +1,6 @@
 //! The `audit` call: actions on servers and their authors, derived from the resources that record them.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use axum::{
     Json,
@@ -45,6 +45,9 @@ pub(crate) struct Audit {
     pub(crate) audit_type: String,
     pub(crate) audit_instance_key: Key,
     pub(crate) message: String,
+    /// Pod names at the time of the entry, by address.
+    #[serde(skip)]
+    pub(crate) pods: BTreeMap<String, String>,
 }
 
 /// An audit entry and its time, if known.
@@ -160,6 +163,7 @@ fn of_recovery(found: &MysqlFailover, switchovers: &[MysqlSwitchover]) -> Entry 
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: found.spec.cause.analysis.clone(),
         audit_instance_key: recovery::lost(found).and_then(recovery::key).unwrap_or_default(),
+        pods: found.status.as_ref().map(|status| status.pods.clone()).unwrap_or_default(),
         message: parts.into_iter().flatten().collect::<Vec<_>>().join("; "),
     };
     (at, audit)
@@ -178,6 +182,7 @@ fn of_switchover(found: &MysqlSwitchover) -> Option<Entry> {
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: SWITCHOVER.to_owned(),
         audit_instance_key: status.from.as_deref().and_then(recovery::key).unwrap_or_default(),
+        pods: BTreeMap::new(),
         message: parts.into_iter().flatten().collect::<Vec<_>>().join("; "),
     };
     Some((at, audit))
@@ -193,6 +198,7 @@ fn of_acknowledgement(found: &MysqlFailover) -> Option<Entry> {
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: "ack-recovery".to_owned(),
         audit_instance_key: recovery::lost(found).and_then(recovery::key).unwrap_or_default(),
+        pods: found.status.as_ref().map(|status| status.pods.clone()).unwrap_or_default(),
         message: format!("{parts}; {}", attribution(by)),
     };
     Some((at, audit))
@@ -210,6 +216,7 @@ fn of_operation(found: &MysqlOperation) -> Entry {
         audit_timestamp: at.map(stamp).unwrap_or_default(),
         audit_type: format!("{:?}", spec.action),
         audit_instance_key: recovery::key(&spec.server).unwrap_or_default(),
+        pods: status.pods,
         message: parts.into_iter().flatten().collect::<Vec<_>>().join("; "),
     };
     (at, audit)
@@ -218,13 +225,14 @@ fn of_operation(found: &MysqlOperation) -> Entry {
 /// Builds the audit entry for a recorded change. `target` names the scope, such as a cluster, if the change does not
 /// apply to a single server.
 pub(crate) fn of_change(target: &str, found: &AuditEntry) -> Entry {
-    let AuditEntry { at, what, server, by, said: detail } = found;
+    let AuditEntry { at, what, server, pod, by, said: detail } = found;
     let parts = [server.is_none().then_some(target), Some(detail.as_str()).filter(|detail| !detail.is_empty())];
     let audit = Audit {
         audit_id: registrations::number(&(target, at.0.as_second(), what, server, detail, legacy_attribution(by))),
         audit_timestamp: stamp(at.0),
         audit_type: what.clone(),
         audit_instance_key: server.as_deref().and_then(recovery::key).unwrap_or_default(),
+        pods: server.clone().zip(pod.clone()).into_iter().collect(),
         message: parts.into_iter().flatten().chain([attribution(by).as_str()]).collect::<Vec<_>>().join("; "),
     };
     (Some(at.0), audit)

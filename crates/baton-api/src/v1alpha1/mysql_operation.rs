@@ -1,5 +1,7 @@
 //! `MysqlOperation`: a user's request for one replication operation on one server. Each object is executed once.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -159,6 +161,10 @@ pub struct MysqlOperationStatus {
     /// that gtid_purged can be restored if the operation is interrupted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<KeptStatus>,
+
+    /// Name of the pod of spec.server and spec.source during the operation, by address.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pods: BTreeMap<String, String>,
 
     /// Steps executed on the servers, oldest first. Times are relative to the start of the operation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

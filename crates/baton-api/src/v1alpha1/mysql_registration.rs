@@ -173,6 +173,11 @@ pub struct AuditEntry {
     #[schemars(length(min = 3, max = 262))]
     pub server: Option<String>,
 
+    /// Name of the pod that had this address at the time of the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub pod: Option<String>,
+
     /// User and client address. Not verified, because anyone who can edit this object can write this field. The
     /// operator's log has the authenticated callers.
     #[schemars(length(max = 256))]

@@ -55,6 +55,12 @@ impl PodNames {
         Self(entries.collect())
     }
 
+    /// Builds the map from the names that a resource stores by address.
+    pub fn stored(pods: &BTreeMap<String, String>) -> Self {
+        let pod = |name: &String| PodName { name: name.clone(), since: None, uuid: None };
+        Self(pods.iter().map(|(address, name)| (address.clone(), pod(name))).collect())
+    }
+
     /// Adds the instances in the cluster's status, unless their name or address is already known.
     pub fn with_instances(mut self, cluster: &MysqlCluster) -> Self {
         for instance in super::instances::all(cluster) {
@@ -95,8 +101,7 @@ impl PodNames {
                 names.0.insert(address.clone(), pod.clone());
             }
         }
-        let stored = |name: &String| PodName { name: name.clone(), since: None, uuid: None };
-        names.0.extend(status.pods.iter().map(|(address, name)| (address.clone(), stored(name))));
+        names.0.extend(Self::stored(&status.pods).0);
         names
     }
 

@@ -29,6 +29,13 @@ impl KnownPods {
         names.extend(servers.iter().filter_map(|(addr, facts)| Some((addr.clone(), facts.pod_name.clone()?))));
     }
 
+    /// Returns the address and the pod name of each of `servers` that is a pod.
+    pub(crate) fn of<'a>(&self, servers: impl IntoIterator<Item = &'a String>) -> BTreeMap<String, String> {
+        let names = self.lock();
+        let named = |addr: ServerAddr| Some((addr.to_string(), names.get(&addr)?.clone()));
+        servers.into_iter().filter_map(|server| server.parse().ok()).filter_map(named).collect()
+    }
+
     /// Adds the pods of the servers that a record mentions. A name that the record already has stays.
     pub(super) fn added_to(&self, mut status: MysqlFailoverStatus) -> MysqlFailoverStatus {
         let names = self.lock();

@@ -21,7 +21,14 @@ impl AuditEntry {
     #[must_use]
     pub fn new(at: Timestamp, what: &str, server: Option<&str>, by: &str, said: &str) -> Self {
         let cut = |text: &str| text.chars().take(TEXT_LEN_MAX).collect::<String>();
-        Self { at: Time(at), what: what.to_owned(), server: server.map(str::to_owned), by: cut(by), said: cut(said) }
+        Self {
+            at: Time(at),
+            what: what.to_owned(),
+            server: server.map(str::to_owned),
+            pod: None,
+            by: cut(by),
+            said: cut(said),
+        }
     }
 
     /// Appends `new` to `all` and drops the oldest entries beyond the limit.
