@@ -33,7 +33,7 @@ pub struct Node {
 impl Node {
     /// Checks whether a leader is known. If the Lease names this pod but this process is not the leader, the Lease is
     /// left over from before a restart and does not count.
-    fn has_leader(&self) -> bool {
+    pub(crate) fn has_leader(&self) -> bool {
         self.leads || self.leader.as_ref().is_some_and(|leader| *leader != self.name)
     }
 }
