@@ -43,7 +43,10 @@ use tower_http::compression::{
 };
 
 use self::live::Live;
-use super::orchestrator::{AuditEntries, Clusters, Operations, health::Node};
+use super::{
+    access::caller,
+    orchestrator::{AuditEntries, Clusters, Operations, health::Node},
+};
 use crate::core::model::id::ClusterKey;
 
 pub use self::source::{Cluster, Source};
@@ -253,6 +256,8 @@ struct Layout<'a> {
     /// Text in the cluster search box.
     query: &'a str,
     sum: String,
+    /// Whether the user lacks write permission, so that the page offers no actions.
+    read_only: bool,
 }
 
 impl Layout<'_> {
@@ -285,7 +290,8 @@ async fn show(State(shared): State<Shared>, uri: Uri, Query(search): Query<Searc
         Some(Route::Overview(query)) => query.trim(),
         _ => "",
     };
-    let layout = Layout { sum: live::sum(&page), page: &page, route: route.as_ref(), up: up(uri.path()), query };
+    let (sum, read_only) = (live::sum(&page), caller::current().is_some_and(|caller| !caller.power));
+    let layout = Layout { sum, page: &page, route: route.as_ref(), up: up(uri.path()), query, read_only };
     match layout.render() {
         Ok(text) => (status, Html(text)).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),

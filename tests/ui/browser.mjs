@@ -1,11 +1,12 @@
 // Tests the web page in Chromium. Arguments: the folder that contains playwright-core, the URL of a server with 12
-// clusters, the URL of one with 500, and the URL of one whose clusters have instances.
+// clusters, the URL of one with 500, the URL of one whose clusters have instances, the URL that deletes those clusters,
+// and the URL of a server that requires a token.
 // With BATON_SCREENSHOTS=FOLDER the script also saves screenshots for manual inspection.
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
 import { createRequire } from "node:module";
 
-const [folder, few, many, managed] = process.argv.slice(2);
+const [folder, few, many, managed, deletions, guarded] = process.argv.slice(2);
 const { chromium } = createRequire(`${folder}/`)("playwright-core");
 const pictures = process.env.BATON_SCREENSHOTS;
 const executablePath = execSync("command -v chromium", { encoding: "utf8" }).trim();
@@ -110,10 +111,44 @@ const tests = {
     await other.getByLabel("Reason").fill("new disk");
     await other.getByRole("button", { name: "Start maintenance", exact: true }).click();
     await other.getByRole("heading", { name: "✓ Done" }).waitFor();
-    await page.getByText("under maintenance").first().waitFor({ state: "attached" });
-    assert(await page.getByRole("button", { name: "Switch over to this server…" }).isVisible());
-    await page.keyboard.press("Escape");
     await page.locator("#servers", { hasText: "under maintenance" }).waitFor();
+    assert(await page.getByRole("button", { name: "Switch over to this server…" }).isVisible());
+    assert.equal(await page.evaluate(() => document.activeElement.id), "menu tenant-009-db-2:3306");
+    await page.keyboard.press("Escape");
+    assert.equal(await page.locator(".menu[open]").count(), 0);
+  },
+
+  "the page of a deleted cluster loses its state and its buttons, until the cluster exists again": async () => {
+    const page = await open(`${managed}/web/clusters/prod/tenant-005`);
+    await page.locator("#live.on").waitFor();
+    await fetch(`${deletions}/tenant-005`, { method: "POST" });
+    await page.getByRole("heading", { name: "Not found" }).waitFor();
+    assert.equal(await page.locator("#head, [data-act]").count(), 0);
+    await fetch(`${deletions}/tenant-005`, { method: "POST" });
+    await page.getByRole("button", { name: "Pause…" }).waitFor();
+    assert.equal(await page.locator("#missing").count(), 0);
+  },
+
+  "a read-only user is offered no action, and is refused one": async () => {
+    const cluster = `${guarded}/web/clusters/prod/shop`;
+    for (const [token, mayAct] of [["reader", false], ["power", true]]) {
+      const authorization = `Bearer ${token}`;
+      const page = await open(cluster, { extraHTTPHeaders: { authorization } });
+      await page.locator("#live.on").waitFor();
+      assert.equal((await page.locator("[data-act]:visible, .menu:visible, .drag:visible").count()) > 0, mayAct);
+      assert.equal(await page.locator("header").getByText("read-only").isVisible(), !mayAct);
+      const headers = { authorization, "content-type": "application/json", "x-baton": "page" };
+      const response = await fetch(`${cluster}/do`, { method: "POST", headers, body: '{"act":"pause"}' });
+      assert.equal(response.status, mayAct ? 200 : 403);
+    }
+  },
+
+  "a plan that is higher than the screen opens at its title": async () => {
+    const page = await open(shop, { viewport: { width: 360, height: 400 }, hasTouch: true, isMobile: true });
+    await page.getByRole("button", { name: "Switch over…" }).click();
+    await page.locator(".checks li").first().waitFor();
+    const scroll = await page.locator("dialog").evaluate((it) => [it.scrollHeight > it.clientHeight, it.scrollTop]);
+    assert.deepEqual(scroll, [true, 0]);
   },
 
   "updates wait while a mouse button is down": async () => {
@@ -176,9 +211,9 @@ const tests = {
       assert.deepEqual(outside, []);
     };
     const phone = { viewport: { width: 390, height: 800 }, hasTouch: true, isMobile: true };
-    for (const name of ["orders", "fresh", "large-cluster-with-a-long-name"]) {
+    for (const name of ["orders", "shop", "fresh", "large-cluster-with-a-long-name"]) {
       for (const [how, options] of Object.entries({ light: {}, phone })) {
-        await picture(`${name}-${how}`, `${managed}/web/clusters/prod/${name}`, options, inside);
+        await picture(`instances-${name}-${how}`, `${managed}/web/clusters/prod/${name}`, options, inside);
       }
     }
   },

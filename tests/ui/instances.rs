@@ -12,12 +12,12 @@ use crate::{
     world::{FakeCluster, World, key},
 };
 
-fn problem(reason: &str, message: &str) -> Value {
+pub fn problem(reason: &str, message: &str) -> Value {
     json!({ "reason": reason, "message": message, "since": Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string() })
 }
 
 /// Sets `spec.instances` and merges `fields` into the status.
-fn manage(made: &mut FakeCluster, fields: &Value) {
+pub fn manage(made: &mut FakeCluster, fields: &Value) {
     let mut object = json!(made.object);
     object["spec"] = json!({ "instances": { "image": "mysql:8.4", "storage": { "size": "1Gi" } } });
     for (name, value) in fields.as_object().unwrap() {
@@ -26,7 +26,7 @@ fn manage(made: &mut FakeCluster, fields: &Value) {
     made.object = serde_json::from_value(object).unwrap();
 }
 
-fn rollout(ready: &str, progress: Option<&str>) -> Value {
+pub fn rollout(ready: &str, progress: Option<&str>) -> Value {
     json!({ "count": 3, "ready": ready, "updated": 3, "selector": "", "lastNumber": 6, "progress": progress })
 }
 
@@ -141,9 +141,10 @@ async fn cluster_page_lists_instances_progress_and_retained_claims() {
 async fn new_or_stopped_cluster_is_a_problem_only_if_it_is_blocked() {
     let text = visible_text(&page("").await);
     for expected in [
-        "creating fresh prod In progress: initializing fresh-1",
+        "creating fresh prod The cluster is still being set up.",
+        "In progress: initializing fresh-1",
         "stopped parked prod",
-        "major typo prod ImagePullFailed",
+        "major typo prod Baton cannot create or start the servers. ImagePullFailed",
     ] {
         assert!(text.contains(expected), "{expected}: {text}");
     }
@@ -165,7 +166,7 @@ async fn standby_shows_its_lag_and_is_not_healthy_while_it_does_not_follow() {
     manage(&mut made, &json!({ "rollout": rollout("3/3", None), "standby": standby, "conditions": conditions }));
     world.made().insert(key("west"), made);
     let text = async |path| visible_text(&read(&pages(&world), path).await);
-    assert!(text("/web/").await.contains("west prod FellBehind"));
+    assert!(text("/web/").await.contains("major west prod The standby or import is not in step"));
     let page = text("/web/clusters/prod/west").await;
     assert!(page.contains("Side: Standby in term 3 head: west-1 lag: under 60 s"), "{page}");
 }

@@ -7,6 +7,7 @@
 mod api;
 mod audit;
 mod browser;
+mod health;
 mod hostile;
 mod instances;
 mod links;
@@ -82,7 +83,7 @@ async fn overview_lists_the_most_urgent_clusters_first() {
     let place = |what: &str| text.find(what).unwrap_or_else(|| panic!("no {what} in {text}"));
     let order = ["billing prod", "crm prod", "wiki prod", "mail prod", "tenant-005 prod"].map(place);
     assert!(order.is_sorted(), "{text}");
-    let pattern = regex::Regex::new(r"DeadPrimary for \d+s in progress, promoting the new primary").unwrap();
+    let pattern = regex::Regex::new(r"DeadPrimary.{0,3} for \d+s: in progress, promoting the new primary").unwrap();
     assert!(pattern.is_match(&text), "{text}");
     assert!(text.contains("Paused"), "{text}");
 }
@@ -100,7 +101,8 @@ async fn cluster_page_uses_the_same_text_as_the_plugin() {
     let pages = pages(&World::of(5));
     let text = visible_text(&read(&pages, "/web/clusters/prod/crm").await);
     for expected in [
-        "warning : NotReplicating for 12m",
+        "warning : A replica is down or not replicating",
+        "NotReplicating for 12m",
         "applier thread is stopped: error 1062: Duplicate entry",
         "If the primary died now, Baton would fail over:",
         "└─ crm-db-4:3306",
@@ -123,7 +125,7 @@ async fn recovery_page_shows_a_timeline() {
         "shop-db-2:3306 became the writable primary after 740 ms; no confirmed write was lost",
         "-120 ms observed shop-db-2:3306: the receiver thread is reconnecting after error 2003",
         "740 ms milestone writes possible again",
-        "1.30 s failed Repoint on shop-db-4:3306 failed after 112 ms: lost connection",
+        "1.30 s failed shop-db-4:3306: change the replication source, failed after 112 ms: lost connection",
         "shop-db-3:3306 was eligible: rule Neutral, lacks 4 transactions",
         "page-on-call on PostFailover: Failed",
     ] {
@@ -131,7 +133,7 @@ async fn recovery_page_shows_a_timeline() {
     }
     assert!(visible_text(&read(&pages, "/web/history").await).contains("shop-4 shop"));
     assert!(visible_text(&read(&pages, "/web/operator").await).contains("baton-0"));
-    assert!(visible_text(&read(&pages, "/web/analyses").await).contains("billing DeadPrimary on billing-db-1:3306"));
+    assert!(visible_text(&read(&pages, "/web/analyses").await).contains("DeadPrimary on billing-db-1:3306"));
 }
 
 /// Names and error messages come from MySQL servers and are untrusted, so pages must escape them.
@@ -319,7 +321,7 @@ async fn recovery_in_cooldown_has_an_acknowledge_button() {
 }
 
 #[tokio::test]
-async fn page_after_a_failover_leads_with_the_dead_server() {
+async fn page_after_a_failover_leads_with_the_cooldown_and_lists_the_dead_server() {
     let world = World::of(5);
     {
         let mut clusters = world.made();
@@ -328,6 +330,7 @@ async fn page_after_a_failover_leads_with_the_dead_server() {
         let (since, cooldown) =
             ("2026-01-01T00:00:00Z", "failover shop-4 started a 1h cooldown; clear it with `ack shop-4`");
         let status = json!({
+            "primary": "new:3306",
             "servers": [{ "address": "old:3306", "role": "Detached", "state": "Unreachable", "problems": ["refused"] }],
             "analyses": [{ "code": "DetectionDefeated", "server": "new:3306", "message": "replica_net_timeout", "since": since }],
             "conditions": [
@@ -339,9 +342,10 @@ async fn page_after_a_failover_leads_with_the_dead_server() {
     }
     let page = visible_text(&read(&pages(&world), "/web/clusters/prod/shop").await);
     let (head, rest) = page.split_once("Conditions").unwrap().0.split_once("Problems").unwrap();
-    assert!(head.contains("old:3306: refused") && !head.contains("replica_net_timeout"), "{head}");
-    assert!(rest.contains("old:3306: refused") && rest.contains("HookFailed"), "{rest}");
-    assert_eq!(rest.matches("shop-4 started").count(), 1, "{rest}");
+    assert!(head.contains("A failover might be held back") && !head.contains("replica_net_timeout"), "{head}");
+    assert!(rest.contains("Unreachable on old:3306: refused") && rest.contains("HookFailed"), "{rest}");
+    let failover = rest.split_once("Topology").unwrap().1;
+    assert_eq!(failover.matches("shop-4 started").count(), 1, "{failover}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -131,7 +131,11 @@ impl FakeCluster {
                 &self.policy.cluster_name,
                 false,
             ),
-            last_switchover: None,
+            last_switchover: baton::controllers::failover::records::history::summary(
+                &self.records,
+                &self.policy.cluster_name,
+                true,
+            ),
             problem: None,
             routing: None,
             routes: None,

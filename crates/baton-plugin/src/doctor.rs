@@ -10,12 +10,15 @@ use baton_api::v1alpha1::{
     MysqlCluster,
     mysql_cluster::{
         AnalysisStatus, TlsMode,
-        instances::names::UP_TO_DATE,
         proxy::{PROXY_READY, WOULD_CLOSE, WOULD_CLOSE_READERS},
-        standby::STANDBY_READY,
     },
 };
-use baton_client::render::{cluster::condition, instances, pods::PodNames, times};
+use baton_client::render::{
+    cluster::condition,
+    health::{Finding, Health, Level, Risk},
+    pods::PodNames,
+    times,
+};
 use baton_core::{diagnose::analysis::Code, model::network::Network, report::reason::Reason};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -26,8 +29,6 @@ use super::{CommandOutcome, Output, PluginError, Session, output, table::indente
 
 /// The runbook, with one section per analysis code.
 const RUNBOOK: &str = include_str!(concat!("../", env!("CARGO_PKG_README")));
-/// Conditions that report whether a failover would succeed and whether it could lose data.
-const CHECKED_CONDITIONS: [&str; 2] = ["FailoverReady", "Durable"];
 /// Warning for a cluster whose discovery connects to any address that its servers report.
 const UNLIMITED_DISCOVERY: &str = "Baton logs in to any host that connects as a replica, and that host can obtain Baton's password.\n\
     Narrow spec.discovery.networks, or set spec.tls.mode: VerifyIdentity, or spec.discovery.follow: false (docs/security.md).";
@@ -77,15 +78,7 @@ fn describe(cluster: &MysqlCluster, warnings: &[(&str, String)], pods: &PodNames
         return (super::status::headline(cluster, pods), false);
     }
     let found = by_code(cluster).map(|group| finding(cluster, group, pods, now));
-    let conditions = failed_conditions(cluster).map(|failed| {
-        format!(
-            "{} is {} ({}):\n{}",
-            failed.type_,
-            failed.status,
-            failed.reason,
-            indented(&pods.in_text(&failed.message))
-        )
-    });
+    let conditions = failures(cluster).map(|failed| failure(&failed, pods));
     let found: Vec<String> = conditions.chain(found).map(|one| indented(&one)).collect();
     let name = cluster.name_any();
     let warning =
@@ -107,9 +100,9 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let open = (unlimited && !verified).then(|| ("UnlimitedDiscovery", UNLIMITED_DISCOVERY.to_owned()));
     let weak = condition(cluster, "TlsVerified");
     let weak = weak.filter(|tls| Reason::Plaintext.is(&tls.reason) || Reason::CaNotUsed.is(&tls.reason));
-    let proxy = condition(cluster, PROXY_READY).filter(|proxy| proxy.status == "False");
+    let advisory = Health::of(cluster).findings.into_iter().filter(is_warning).filter_map(|it| it.condition);
     let conditions =
-        weak.into_iter().chain(condition(cluster, "SpecWarning").filter(|it| !is_about_hooks(it))).chain(proxy);
+        weak.into_iter().chain(condition(cluster, "SpecWarning").filter(|it| !is_about_hooks(it))).chain(advisory);
     let start = |message: &str| message.find(WOULD_CLOSE).or(message.find(WOULD_CLOSE_READERS));
     let unmovable = condition(cluster, PROXY_READY).and_then(|it| it.message.get(start(&it.message)?..));
     let unmovable = unmovable.map(|forecast| ("UnmovableConnections", forecast.to_owned()));
@@ -129,10 +122,17 @@ fn as_json(cluster: &MysqlCluster, warnings: &[(&str, String)]) -> Value {
         let code = group.first().map(|one| one.code.as_str()).unwrap_or_default();
         json!({ "code": code, "seen": group, "remedy": remedy(code) })
     });
-    let conditions: Vec<_> = failed_conditions(cluster).collect();
+    let mut conditions: Vec<_> = failures(cluster).filter_map(|it| it.condition).collect();
+    conditions.dedup();
+    let health = Health::of(cluster);
+    let findings = health.findings.iter().map(|it| {
+        json!({ "risk": it.risk.name(), "area": it.risk.area().name(), "level": it.risk.level().label(),
+            "reason": it.reason, "server": it.server, "message": it.message })
+    });
     let warnings = warnings.iter().map(|(code, message)| json!({ "code": code, "message": message }));
     let (analyses, warnings): (Vec<_>, Vec<_>) = (analyses.collect(), warnings.collect());
-    json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": analyses, "warnings": warnings })
+    json!({ "cluster": cluster.name_any(), "conditions": conditions, "analyses": analyses, "warnings": warnings,
+        "health": health.level().label(), "findings": Vec::from_iter(findings) })
 }
 
 /// Groups the cluster's analyses into slices of consecutive analyses with the same code.
@@ -141,25 +141,25 @@ fn by_code(cluster: &MysqlCluster) -> impl Iterator<Item = &[AnalysisStatus]> {
     analyses.chunk_by(|one, next| one.code == next.code)
 }
 
-/// Returns the conditions that count as problems. On a standby, `StandbyReady` takes the place of `FailoverReady` and
-/// `Durable`.
-fn failed_conditions(cluster: &MysqlCluster) -> impl Iterator<Item = &Condition> {
-    // Asynchronous replication is a valid choice and is not reported. If the spec asks for semi-sync, an analysis
-    // reports that it is off.
-    let conditions = CHECKED_CONDITIONS.into_iter().filter_map(move |kind| condition(cluster, kind));
-    let applies = |it: &Condition| !Reason::Asynchronous.is(&it.reason) && it.reason != "Standby";
-    let conditions = conditions.filter(move |failed| failed.status != "True" && applies(failed));
-    // Only `Ready` says why no primary is known.
-    let lacks_primary = condition(cluster, "FailoverReady").is_some_and(|it| Reason::NoPrimary.is(&it.reason));
-    let conditions = condition(cluster, "Ready").filter(|_| lacks_primary).into_iter().chain(conditions);
-    let conditions = conditions.chain(condition(cluster, STANDBY_READY).filter(|it| it.status == "False"));
-    let conditions =
-        conditions.chain(condition(cluster, "Replicating").filter(|it| Reason::NotReplicating.is(&it.reason)));
-    let conditions = conditions.chain(condition(cluster, "SpecWarning").filter(|it| is_about_hooks(it)));
-    let conditions = conditions.chain(condition(cluster, "Stalled").filter(|it| it.status == "True"));
-    let active = instances::inactive(cluster).is_none();
-    let blocked = instances::rollout(cluster).is_some_and(|rollout| rollout.problem.is_some());
-    conditions.filter(move |_| active).chain(condition(cluster, UP_TO_DATE).filter(|_| blocked))
+/// Checks whether a finding is printed as a warning, which does not affect the exit code.
+fn is_warning(finding: &Finding<'_>) -> bool {
+    matches!(finding.risk, Risk::FailoverOff | Risk::ProxyDegraded | Risk::SharedNode)
+}
+
+/// Returns the findings that fail the check, apart from analyses.
+fn failures(cluster: &MysqlCluster) -> impl Iterator<Item = Finding<'_>> {
+    let fails = |it: &Finding<'_>| it.risk.level() <= Level::Unknown && it.analysis.is_none() && !is_warning(it);
+    Health::of(cluster).findings.into_iter().filter(fails)
+}
+
+/// Formats a finding that has no analysis.
+fn failure(found: &Finding<'_>, pods: &PodNames) -> String {
+    let title = match (found.server, found.condition) {
+        (Some(server), _) => format!("{} on {}", found.reason, pods.label(server)),
+        (None, Some(condition)) => format!("{} is {} ({})", condition.type_, condition.status, found.reason),
+        (None, None) => found.reason.to_owned(),
+    };
+    format!("{title}:\n{}", indented(&pods.in_text(&found.message)))
 }
 
 /// Checks whether a warning is about a hook that has failed or would fail, which counts as a problem.
@@ -264,10 +264,10 @@ mod tests {
     fn standby_passes_while_it_follows() {
         let examined = |status: &str, reason: &str| {
             let mut object = healthy();
-            for kind in CHECKED_CONDITIONS {
+            for kind in ["FailoverReady", "Durable"] {
                 set(&mut object, kind, "Unknown", "Standby", "the cluster is a standby");
             }
-            let ready = json!({ "type": STANDBY_READY, "status": status, "reason": reason, "message": "why",
+            let ready = json!({ "type": "StandbyReady", "status": status, "reason": reason, "message": "why",
                 "lastTransitionTime": "2026-01-01T00:00:00Z" });
             object["status"]["conditions"].as_array_mut().unwrap().push(ready);
             examine(&cluster(object), &PodNames::default(), now())
@@ -275,6 +275,19 @@ mod tests {
         assert!(examined("True", "Following").1);
         let (text, passed) = examined("False", "Lagging");
         assert!(!passed && text.starts_with("shop:\n  StandbyReady is False (Lagging):"), "{text}");
+    }
+
+    #[test]
+    fn late_backup_fails_and_a_pause_is_only_a_warning() {
+        let mut object = healthy();
+        set(&mut object, "FailoverReady", "False", "Paused", "the cluster is paused");
+        let (text, passed) = examine(&cluster(object.clone()), &PodNames::default(), now());
+        assert!(passed && text.contains("warning Paused:"), "{text}");
+        let late = json!({ "type": "BackedUp", "status": "False", "reason": "BackupLate", "message": "overdue",
+            "lastTransitionTime": "2026-01-01T00:00:00Z" });
+        object["status"]["conditions"].as_array_mut().unwrap().push(late);
+        let (text, passed) = examine(&cluster(object), &PodNames::default(), now());
+        assert!(!passed && text.contains("BackedUp is False (BackupLate):"), "{text}");
     }
 
     #[test]

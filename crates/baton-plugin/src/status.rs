@@ -9,7 +9,8 @@ use baton_api::v1alpha1::{
     mysql_failover::LostRole,
 };
 use baton_client::render::{
-    cluster::{advice, condition, problems, quarantine_reason, worst},
+    cluster::{advice, condition, last_was_switchover, next_steps, problems, quarantine_reason},
+    health::{Finding, Health},
     instances::{inactive, rollout},
     pods::PodNames,
     record, times,
@@ -83,6 +84,7 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
     if managed {
         heads.extend(["INSTANCES", "PROGRESS"]);
     }
+    heads.push("HEALTH");
     if wide {
         heads.extend(["DOMAIN", "READY-MESSAGE", "FAILOVER-MESSAGE"]);
     }
@@ -95,7 +97,9 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
             })
         };
         let message = |kind| condition(cluster, kind).map(|found| pods.in_text(&found.message)).unwrap_or_default();
-        let last = status.last_failover.as_ref().map(|last| times::age(last.time.0, now));
+        let kind = if last_was_switchover(&status) { " (switchover)" } else { "" };
+        let last = status.last_failover.as_ref().map(|last| times::age(last.time.0, now) + kind);
+        let health = Health::of(cluster);
         let mut row = vec![
             cluster.name_any(),
             pods.label(status.primary.as_deref().unwrap_or_default()),
@@ -103,7 +107,7 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
             truth("Ready").unwrap_or_default(),
             truth("FailoverReady").unwrap_or_default(),
             status.epoch.map(|epoch| epoch.to_string()).unwrap_or_default(),
-            worst(&status),
+            health.summary(),
             last.unwrap_or_default(),
         ];
         if args.everywhere {
@@ -111,9 +115,9 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
         }
         if managed {
             let rollout = status.rollout.unwrap_or_default();
-            let blocked = rollout.problem.map(|problem| format!("blocked: {}", problem.reason));
-            row.extend([rollout.ready, blocked.or(rollout.progress).unwrap_or_default()]);
+            row.extend([rollout.ready, rollout.progress.unwrap_or_default()]);
         }
+        row.push(health.level().label().to_owned());
         if wide {
             row.extend([status.domain.unwrap_or_default(), message("Ready"), message("FailoverReady")]);
         }
@@ -146,15 +150,19 @@ pub(super) fn headline(cluster: &MysqlCluster, pods: &PodNames) -> String {
 /// Formats one cluster, starting with what needs attention.
 fn detail(cluster: &MysqlCluster, records: &[MysqlFailover], pods: &PodNames, now: Timestamp) -> String {
     let status = cluster.status.clone().unwrap_or_default();
+    let health = Health::of(cluster);
+    let risks: String = health.risks().iter().map(|risk| format!("{}\n", risk.sentence())).collect();
+    let found = Vec::from_iter(health.problems().map(|one| (one.clone(), next_steps(cluster, one, now))));
     let parts = [
         headline(cluster, pods),
-        problem_list(&status.analyses, pods, now),
+        format!("Health: {}\n{}", health.level().label(), indented(&risks)),
+        finding_list(&found, pods, now),
         quarantined(&status.quarantined, pods),
         conditions(&status, pods, now),
         servers(&status, pods),
         status.effective.as_ref().map(settings).unwrap_or_default(),
         instances::list(cluster),
-        instances::rollout(cluster, now),
+        instances::rollout(cluster),
         super::standby::summary(cluster),
         backups::summary(cluster, now),
         last(records, pods, now),
@@ -200,19 +208,25 @@ fn settings(effective: &EffectiveSettings) -> String {
     table(&["SETTING", "IN EFFECT"], &rows.map(|(name, value)| vec![name.to_owned(), value.clone()]))
 }
 
-/// Formats the analyses with advice. Consecutive analyses with the same code share one line of advice.
+/// Formats the analyses with advice.
 pub(super) fn problem_list(analyses: &[AnalysisStatus], pods: &PodNames, now: Timestamp) -> String {
-    let entry = |(index, one): (usize, &AnalysisStatus)| {
-        let of = one.server.as_ref().map(|server| format!(" on {}", pods.label(server))).unwrap_or_default();
+    let found = analyses.iter().map(|one| (Finding::of_analysis(one), advice(&one.code).to_owned()));
+    finding_list(&Vec::from_iter(found), pods, now)
+}
+
+/// Formats findings, each with its advice. Consecutive findings with the same advice share one line of it.
+fn finding_list(found: &[(Finding<'_>, String)], pods: &PodNames, now: Timestamp) -> String {
+    let entry = |(index, (one, todo)): (usize, &(Finding<'_>, String))| {
+        let of = one.server.map(|server| format!(" on {}", pods.label(server))).unwrap_or_default();
+        let age = one.since.map(|since| format!(", for {}", times::age(since, now))).unwrap_or_default();
         let message = if one.message.is_empty() { String::new() } else { format!(": {}", pods.in_text(&one.message)) };
-        let what = format!("{}{of}, for {}{message}\n", one.code, times::age(one.since.0, now));
-        if analyses.get(index + 1).is_some_and(|next| next.code == one.code) {
+        let what = format!("{}{of}{age}{message}\n", one.reason);
+        if todo.is_empty() || found.get(index + 1).is_some_and(|(_, next)| next == todo) {
             return what;
         }
-        let next_steps = advice(&one.code);
-        format!("{what}  what to do: {next_steps}\n")
+        format!("{what}  what to do: {todo}\n")
     };
-    let entries: String = analyses.iter().enumerate().map(entry).collect();
+    let entries: String = found.iter().enumerate().map(entry).collect();
     if entries.is_empty() { entries } else { format!("Problems:\n{}", indented(&entries)) }
 }
 

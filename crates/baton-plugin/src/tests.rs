@@ -373,7 +373,8 @@ async fn status_shows_instances_the_rollout_and_retained_claims() {
         "primary shop-1 (10.0.0.1:3306),",
         "shop-2 Replica Running 8.4.6 - 35% -",
         "shop-5 - Cloning - 40% - -",
-        "Rollout: 3/3 ready, 3 up to date in progress: cloning shop-5: 40% blocked for 2s by QuotaExceeded: no pods",
+        "Rollout: 3/3 ready, 3 up to date progress: cloning shop-5: 40%",
+        "Problems: QuotaExceeded, for 2s: no pods",
         "Services: shop (writes), shop-replicas (reads)",
         "shop-4: has errant transactions",
     ] {

@@ -5,6 +5,7 @@ use std::{
     hash::{BuildHasher, RandomState},
 };
 
+use baton_client::render::health::{Health, Level};
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{DeleteParams, Patch, PatchParams, Preconditions},
@@ -27,7 +28,7 @@ use crate::{
         cache,
         deadline::{CallError, LIST, call, within},
     },
-    v1alpha1::{GROUP, LABEL_FLEET, MysqlCluster, VERSION},
+    v1alpha1::{GROUP, LABEL_FLEET, MysqlCluster, MysqlClusterStatus, VERSION},
 };
 
 /// Field manager for the fields that a fleet sets. Fields that users add to a cluster keep their own manager.
@@ -52,7 +53,7 @@ pub struct Member {
     /// The `Reconciling` condition is true, as during a failover. The object must not be deleted then, because the
     /// failover would be left unfinished.
     pub recovering: bool,
-    /// The reason of the `FailoverReady` condition, unless that is true.
+    /// The reason of the worst finding about the cluster's health, apart from warnings.
     pub(super) unprotected: Option<String>,
     /// The message with which the operator has rejected the object.
     pub(super) rejection: Option<String>,
@@ -129,7 +130,9 @@ impl Members {
         let is_true = |kind: &str| field(kind, "status") == Some("True");
         let is_current = object.status["observedGeneration"].as_i64() == object.metadata.generation;
         let is_rejected = is_current && field("Stalled", "reason").is_some_and(|it| REJECTIONS.contains(&it));
-        let reason = field("FailoverReady", "reason").unwrap_or("Observing");
+        let status = MysqlClusterStatus::deserialize(&object.status).ok();
+        let health = Health::of_status(status.as_ref(), object.metadata.generation);
+        let worst = health.findings.iter().find(|finding| finding.risk.level() != Level::Warning);
         let SpecSummary { paused, failover, routing } = &object.spec;
         let has_service = ["primaryService", "replicaService"].iter().any(|name| routing[name].is_string());
         let responds = object.status["servers"].as_array().into_iter().flatten().any(|it| it["state"] == "Answering");
@@ -141,7 +144,7 @@ impl Members {
             routes_writes: (has_service || routing["deleteWhenPruned"] == true) && !takes_no_writes,
             off: switched_off(&json!({ "paused": paused, "failover": failover })),
             is_turned_off: object.labels().contains_key(LABEL_OFF),
-            unprotected: (!is_true("FailoverReady")).then(|| reason.to_owned()),
+            unprotected: worst.map(|finding| finding.reason.to_owned()),
             rejection: field("Stalled", "message").filter(|_| is_rejected).map(str::to_owned),
             ours: object.labels().get(LABEL_FLEET) == Some(&self.fleet),
             ready: is_true("Ready"),

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 
 use askama::Template;
+use baton_client::render::pods::PodNames;
 
 use super::{Page, PageData, Part, Search, text};
 use crate::{
@@ -55,12 +56,13 @@ type Found<'a> = (Option<&'a Cluster>, audit_log::Entry);
 impl<'a> Entry<'a> {
     fn new((cluster, (at, found)): &Found<'a>) -> Self {
         let Key { hostname, port } = &found.audit_instance_key;
+        let pods = PodNames::stored(&found.pods);
         Self {
             cluster: *cluster,
             at: at.map(text::at).unwrap_or_default(),
             what: found.audit_type.clone(),
-            server: ServerAddr::new(hostname, *port).map(|addr| addr.to_string()).unwrap_or_default(),
-            message: found.message.clone(),
+            server: ServerAddr::new(hostname, *port).map(|addr| pods.label(addr)).unwrap_or_default(),
+            message: pods.in_text(&found.message),
         }
     }
 
@@ -70,6 +72,14 @@ impl<'a> Entry<'a> {
         let columns: [&str; 5] = [&place, &self.at, &self.what, &self.server, &self.message];
         columns.iter().any(|column| column.to_ascii_lowercase().contains(text))
     }
+}
+
+/// Checks whether an entry has the lowercase `text`, in a column or in an address that is shown as a pod name. An entry
+/// that stores no pod names also matches by the current address of the pod named `text`.
+fn matches(found: &Found<'_>, text: &str) -> bool {
+    let (entry, (cluster, (_, audit))) = (Entry::new(found), found);
+    let by_address = |cluster: &Cluster| audit.pods.is_empty() && entry.contains(cluster.pod_names().resolve(text));
+    entry.contains(text) || audit.message.to_ascii_lowercase().contains(text) || cluster.is_some_and(by_address)
 }
 
 /// Renders the audit page, filtered by the search text.
@@ -88,7 +98,7 @@ pub(super) fn page(data: &PageData, search: &Search) -> Page {
     let only = data.clusters.iter().find(|cluster| cluster.key.to_string() == query);
     let text = if only.is_some() { String::new() } else { query.to_ascii_lowercase() };
     found.retain(|(cluster, _)| only.is_none_or(|only| cluster.is_some_and(|cluster| cluster.key == only.key)));
-    found.retain(|one| text.is_empty() || Entry::new(one).contains(&text));
+    found.retain(|one| text.is_empty() || matches(one, &text));
     // The sort is stable, so entries of the same second keep their order.
     found.sort_by_key(|(_, (at, _))| Reverse(*at));
     let older = text::older("", query, search.skip.saturating_add(ALL_MAX), found.len());

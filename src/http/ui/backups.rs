@@ -1,17 +1,13 @@
 //! The part of a cluster's page about backups: a timeline of the restorable times, and the newest backups.
 
 use askama::Template;
-use baton_client::render::{backups, cluster::condition};
+use baton_client::render::backups;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Part, text};
 use crate::v1alpha1::{
     MysqlCluster,
-    mysql_cluster::backup::{
-        ARCHIVING, BACKED_UP,
-        status::{BackupStatus, StoredBackup, TimeRange},
-    },
+    mysql_cluster::backup::status::{BackupStatus, StoredBackup, TimeRange},
 };
 
 /// ID of the part.
@@ -25,8 +21,6 @@ const WIDTH: i64 = 1000;
 #[template(path = "backups.html")]
 struct Backups<'a> {
     status: &'a BackupStatus,
-    /// The conditions that are false.
-    problems: Vec<&'a Condition>,
     /// Left end of the timeline.
     start: Timestamp,
     now: Timestamp,
@@ -67,8 +61,6 @@ impl Backups<'_> {
 
 pub(super) fn part(cluster: &MysqlCluster, now: Timestamp) -> Part {
     let Some(status) = backups::status(cluster) else { return Part::hidden(ID) };
-    let conditions = [ARCHIVING, BACKED_UP].into_iter().filter_map(|kind| condition(cluster, kind));
     let first = status.recoverable.first().map(|range| &range.from).or(status.backups.first().map(|it| &it.time));
-    let problems = conditions.filter(|condition| condition.status == "False").collect();
-    Part::new(ID, &Backups { status, problems, start: first.map_or(now, |time| time.0), now })
+    Part::new(ID, &Backups { status, start: first.map_or(now, |time| time.0), now })
 }

@@ -4,6 +4,7 @@
 use askama::Template;
 use baton_client::render::{
     cluster::{self, Restriction, Verdict},
+    health::{Health, Level},
     history::{self, Entry},
     instances::inactive,
     pods::PodNames,
@@ -14,17 +15,14 @@ use jiff::Timestamp;
 use super::{
     Page, PageData, Part, audit, backups, instances,
     operations::{Offer, offers},
-    state::{Level, State, running_recovery},
+    state::{Problem, State, Style, problems, running_recovery},
     text::{self, Numbers, to_html},
     topology,
 };
 use crate::{
     core::{failover::recovery::CandidateRecord, model::id::ServerAddr},
     http::ui::Cluster,
-    v1alpha1::{
-        MysqlCluster, MysqlClusterStatus, MysqlOperation,
-        mysql_cluster::{AnalysisStatus, ServerStatus},
-    },
+    v1alpha1::{MysqlCluster, MysqlClusterStatus, MysqlOperation, mysql_cluster::ServerStatus},
 };
 
 /// Number of history entries on this page. Older entries are on the history page.
@@ -35,32 +33,22 @@ const PAST_MAX: usize = 25;
 struct Head<'a> {
     cluster: &'a Cluster,
     state: State,
-    since: String,
+    has_leader: bool,
     /// Name of the running recovery, if any.
     recovery: Option<&'a str>,
     status: &'a MysqlClusterStatus,
     paused: bool,
+    /// Whether the operator-wide pause is active.
+    all_paused: bool,
     /// Whether the cluster is neither being created nor stopped.
     active: bool,
     pods: &'a PodNames,
-}
-
-/// One problem (analysis), prepared for display.
-pub(super) struct Problem<'a> {
-    pub(super) analysis: &'a AnalysisStatus,
-    /// Display name of the affected server, or empty if the problem has no server.
-    pub(super) server: String,
-    pub(super) message: String,
-    pub(super) level: Level,
-    pub(super) since: String,
-    pub(super) advice: String,
 }
 
 #[derive(Template)]
 #[template(path = "wrong.html")]
 struct Problems<'a> {
     problems: Vec<Problem<'a>>,
-    others: Vec<State>,
     quarantined: Vec<Quarantined<'a>>,
 }
 
@@ -157,17 +145,18 @@ pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
     let (now, pods) = (data.now, &found.pod_names());
     let nothing = MysqlClusterStatus::default();
     let status = found.object.status.as_ref().unwrap_or(&nothing);
-    let state = State::of(found);
+    let state = State::of(found, now);
     let title = format!("{} {}", state.level.mark(), found.key.name);
     let recovery = running_recovery(found).and_then(|record| record.metadata.name.as_deref());
     let active = inactive(&found.object).is_none();
     let head = Head {
         cluster: found,
-        since: text::ago(state.since, now),
+        has_leader: data.node.has_leader(),
         state,
         recovery,
         status,
         paused: found.object.spec.paused,
+        all_paused: !data.recoveries_enabled || cluster::global_pause(&found.object).is_some(),
         active,
         pods,
     };
@@ -177,7 +166,7 @@ pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
     let past = HistoryTable { entries, now, all: None, older };
     let parts = vec![
         Part::new("head", &head),
-        if active { Part::new("wrong", &problem_section(found, status, pods, now)) } else { Part::hidden("wrong") },
+        Part::new("wrong", &problem_section(found, status, pods, now)),
         topology::part(found, status, pods),
         instances::part(&found.object, now),
         if active { Part::new("failover", &failover(found, pods, now)) } else { Part::hidden("failover") },
@@ -201,13 +190,14 @@ pub(super) fn entries(found: &Cluster, data: &PageData) -> Vec<Entry> {
 /// Converts an operation to a history entry. The requester follows the reason in parentheses, as for a forced failover.
 fn operation(object: &MysqlOperation) -> Entry {
     let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
-    let below = spec.source.as_ref().map(|source| format!(" to source {source}")).unwrap_or_default();
-    let why = status.message.or_else(|| spec.reason.clone());
+    let pods = PodNames::stored(&status.pods);
+    let below = spec.source.as_ref().map(|source| format!(" to source {}", pods.label(source))).unwrap_or_default();
+    let why = status.message.map(|message| pods.in_text(message)).or_else(|| spec.reason.clone());
     Entry {
         name: format!("myo/{}", object.metadata.name.as_deref().unwrap_or_default()),
         recorded: false,
         began: object.metadata.creation_timestamp.as_ref().map(|created| created.0),
-        cause: format!("{:?} on {}{below}", spec.action, spec.server),
+        cause: format!("{:?} on {}{below}", spec.action, pods.label(&spec.server)),
         from: String::new(),
         to: String::new(),
         block_ms: None,
@@ -222,29 +212,8 @@ fn operation(object: &MysqlOperation) -> Entry {
     }
 }
 
-/// Prepares analyses for display, each with advice on what to do.
-pub(super) fn problems<'a>(analyses: &'a [AnalysisStatus], pods: &PodNames, now: Timestamp) -> Vec<Problem<'a>> {
-    analyses.iter().map(|analysis| Problem::of(analysis, pods, now)).collect()
-}
-
-impl<'a> Problem<'a> {
-    fn of(analysis: &'a AnalysisStatus, pods: &PodNames, now: Timestamp) -> Self {
-        let (server, message) =
-            (pods.label(analysis.server.as_deref().unwrap_or_default()), pods.in_text(&analysis.message));
-        let since = times::age(analysis.since.0, now);
-        Self {
-            analysis,
-            server,
-            message,
-            level: Level::of(&analysis.code),
-            since,
-            advice: to_html(cluster::advice(&analysis.code)),
-        }
-    }
-}
-
 fn problem_section<'a>(
-    found: &Cluster,
+    found: &'a Cluster,
     status: &'a MysqlClusterStatus,
     pods: &PodNames,
     now: Timestamp,
@@ -262,11 +231,16 @@ fn problem_section<'a>(
         let progress = exporting.into_iter().chain(rebuilding).collect();
         Quarantined { why: pods.in_text(cluster::quarantine_reason(one)), progress, instructions: &one.instructions }
     });
-    Problems {
-        problems: problems(&status.analyses, pods, now),
-        others: State::unanalyzed(found),
-        quarantined: kept.collect(),
-    }
+    Problems { problems: problems(found, Level::Warning, now), quarantined: kept.collect() }
+}
+
+/// Returns the notes about a server, without the hint that the list of problems already has.
+pub(super) fn notes(health: &Health<'_>, status: &MysqlClusterStatus, node: &tree::Node<'_>) -> String {
+    let notes = tree::notes(status, node);
+    let is_listed = health
+        .problems()
+        .any(|it| it.analysis.is_none() && it.server == Some(&node.server.address) && it.reason == node.server.state);
+    notes.split_once("; hint: ").filter(|_| is_listed).map_or(&*notes, |(cause, _)| cause).to_owned()
 }
 
 /// Lists what would block automatic actions if `spec.paused` were `paused`. Includes the downtimes and maintenance in
@@ -307,9 +281,10 @@ fn servers<'a>(found: &'a Cluster, status: &'a MysqlClusterStatus, pods: &'a Pod
         let state = found.picture.as_ref().zip(addr).and_then(|(picture, addr)| picture.snapshot.servers.get(&addr));
         state.map(|state| offers(cluster::role(server), state)).unwrap_or_default()
     };
+    let health = Health::of(&found.object);
     let server = |node: tree::Node<'a>| Server {
         numbers: found.picture.as_ref().map(|picture| Numbers::of(picture, &node.server.address)).unwrap_or_default(),
-        notes: pods.in_text(tree::notes(status, &node)),
+        notes: pods.in_text(notes(&health, status, &node)),
         primary: status.primary.as_ref() == Some(&node.server.address),
         in_maintenance: in_maintenance(&node.server.address),
         offers: offered(node.server),

@@ -20,6 +20,7 @@ const ID: &str = "instances";
 #[template(path = "instances.html")]
 struct Instances<'a> {
     rollout: &'a RolloutStatus,
+    progress: Option<&'a str>,
     counts: String,
     services: String,
     side: Option<(String, Vec<(&'static str, String)>)>,
@@ -38,6 +39,11 @@ impl Instances<'_> {
     }
 }
 
+/// Returns the current step of the rollout, unless a problem keeps it from advancing.
+pub(super) fn progress(cluster: &MysqlCluster) -> Option<&str> {
+    instances::rollout(cluster).filter(|rollout| rollout.problem.is_none())?.progress.as_deref()
+}
+
 pub(super) fn part(cluster: &MysqlCluster, now: Timestamp) -> Part {
     let Some(rollout) = instances::rollout(cluster) else { return Part::hidden(ID) };
     let (counts, services) = (instances::counts(rollout), instances::services(cluster));
@@ -45,6 +51,7 @@ pub(super) fn part(cluster: &MysqlCluster, now: Timestamp) -> Part {
         ID,
         &Instances {
             rollout,
+            progress: progress(cluster),
             counts,
             services,
             side: instances::side(cluster),

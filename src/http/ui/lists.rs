@@ -1,11 +1,12 @@
 //! The pages that cover all clusters: current problems, history and operator status.
 
 use askama::Template;
+use baton_client::render::health::Level;
 
 use super::{
     Page, PageData, Part, Search,
-    cluster::{HistoryTable, Problem, entries, problems},
-    state::State,
+    cluster::{HistoryTable, entries},
+    state::{Problem, problems},
     text,
 };
 use crate::http::{orchestrator::health::Node, ui::Cluster};
@@ -16,23 +17,22 @@ const PAST_MAX: usize = 200;
 #[derive(Template)]
 #[template(path = "analyses.html")]
 struct Analyses<'a> {
-    /// Problems with their clusters, most urgent first.
-    problems: Vec<(&'a Cluster, Problem<'a>)>,
-    others: Vec<(&'a Cluster, State)>,
+    /// The problems of all clusters, most urgent first.
+    problems: Vec<Problem<'a>>,
+    has_leader: bool,
 }
 
 pub(super) fn analyses<'a>(data: &'a PageData) -> Page {
     let of = |cluster: &'a Cluster| {
-        let analyses = cluster.object.status.as_ref().map_or(&[][..], |status| &status.analyses);
-        problems(analyses, &cluster.pod_names(), data.now).into_iter().map(move |problems| (cluster, problems))
+        let mut own = problems(cluster, Level::Unknown, data.now);
+        own.iter_mut().for_each(|problem| problem.cluster = Some(cluster));
+        own
     };
     let mut problems: Vec<_> = data.clusters.iter().flat_map(of).collect();
-    problems.sort_by_key(|(_, problems)| (problems.level, std::cmp::Reverse(problems.analysis.since.0)));
-    let of = |cluster: &'a Cluster| State::unanalyzed(cluster).into_iter().map(move |state| (cluster, state));
-    let others: Vec<_> = data.clusters.iter().flat_map(of).collect();
-    let count = problems.len() + others.len();
-    let title = if count == 0 { "No problems".to_owned() } else { format!("Problems ({count})") };
-    Page { title, parts: vec![Part::new("analyses", &Analyses { problems, others })], rows: Vec::new() }
+    problems.sort_by_key(|problem| (problem.finding.risk, std::cmp::Reverse(problem.finding.since)));
+    let title = if problems.is_empty() { "No problems".to_owned() } else { format!("Problems ({})", problems.len()) };
+    let analyses = Analyses { problems, has_leader: data.node.has_leader() };
+    Page { title, parts: vec![Part::new("analyses", &analyses)], rows: Vec::new() }
 }
 
 pub(super) fn history<'a>(data: &'a PageData, search: &Search) -> Page {

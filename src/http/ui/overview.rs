@@ -1,15 +1,26 @@
 //! The overview page: a searchable list of all clusters, most urgent first.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
-use baton_client::render::{cluster::condition, instances};
+use baton_client::render::{
+    cluster::{condition, last_was_switchover},
+    health::Level,
+    instances, record,
+};
 use jiff::Timestamp;
 
 use super::{
     Page, PageData, Part,
-    state::{Level, State},
+    state::{State, Style},
     text,
 };
-use crate::{engine::cluster_state::ClusterState, http::ui::Cluster};
+use crate::{
+    core::model::id::ServerAddr,
+    engine::cluster_state::ClusterState,
+    http::ui::Cluster,
+    v1alpha1::{MysqlFailover, mysql_failover::LostRole},
+};
 
 #[derive(Template)]
 #[template(path = "summary.html")]
@@ -19,6 +30,7 @@ struct Summary<'a> {
     shown: usize,
     /// Number of listed clusters at each urgency level.
     counts: Vec<(Level, usize)>,
+    has_leader: bool,
 }
 
 #[derive(Template)]
@@ -27,7 +39,6 @@ struct Row<'a> {
     id: &'a str,
     cluster: &'a Cluster,
     state: State,
-    since: String,
     /// Current step of the rollout, if any.
     progress: Option<&'a str>,
     primary: String,
@@ -42,15 +53,23 @@ struct Row<'a> {
 /// Renders the list of clusters whose own name or a server's name contains `query`.
 pub(super) fn page(data: &PageData, query: &str) -> Page {
     let (typed, query) = (query.trim(), query.trim().to_ascii_lowercase());
-    let found = data.clusters.iter().filter_map(|cluster| Some((State::of(cluster), cluster, find(cluster, &query)?)));
+    let found = data
+        .clusters
+        .iter()
+        .filter_map(|cluster| Some((State::of(cluster, data.now), cluster, find(cluster, &query)?)));
     let mut found: Vec<_> = found.collect();
     found.sort_by(|(one, a, _), (other, b, _)| one.level.cmp(&other.level).then_with(|| a.key.cmp(&b.key)));
-    let levels = Level::ALL.into_iter();
-    let count = |level| found.iter().filter(|(state, ..)| state.level == level).count();
-    let counts: Vec<_> = levels.map(|level| (level, count(level))).filter(|(_, count)| *count > 0).collect();
-    let unhealthy: usize = counts.iter().filter(|(level, _)| *level < Level::Unknown).map(|(_, count)| count).sum();
+    let levels = found.chunk_by(|(one, ..), (next, ..)| one.level == next.level);
+    let counts: Vec<_> = levels.filter_map(|same| Some((same.first()?.0.level, same.len()))).collect();
+    let unhealthy = found.iter().filter(|(state, ..)| state.level.is_problem()).count();
     let title = if unhealthy == 0 { "Clusters".to_owned() } else { format!("{unhealthy} unhealthy") };
-    let summary = Summary { query: typed, all: data.clusters.len(), shown: found.len(), counts };
+    let summary = Summary {
+        query: typed,
+        all: data.clusters.len(),
+        shown: found.len(),
+        counts,
+        has_leader: data.node.has_leader(),
+    };
     let parts = vec![Part::new("summary", &summary)];
     let rows = found.into_iter().map(|(state, cluster, found)| row(cluster, state, found, data.now)).collect();
     Page { title, parts, rows }
@@ -59,19 +78,34 @@ pub(super) fn page(data: &PageData, query: &str) -> Page {
 /// Matches a cluster against the lowercase `query` and returns the matching servers. The list is empty if the cluster's
 /// own name matches or the query is empty. Returns `None` if nothing matches.
 fn find(cluster: &Cluster, query: &str) -> Option<Vec<String>> {
-    let status = cluster.object.status.as_ref();
-    let texts = status.into_iter().flat_map(|status| [status.cluster_name.as_deref(), status.domain.as_deref()]);
-    let mut names = texts.flatten().chain([cluster.key.name.as_str(), cluster.key.namespace.as_str()]);
-    if names.any(|name| name.to_ascii_lowercase().contains(query)) {
+    let (spec, status) = (&cluster.object.spec, cluster.object.status.as_ref());
+    let matches = |text: &str| text.to_ascii_lowercase().contains(query);
+    let observed = status.into_iter().flat_map(|status| [&status.cluster_name, &status.domain]);
+    let names = observed.chain([&spec.cluster_name, &spec.domain, &cluster.registered.alias]).flatten();
+    if matches(&cluster.key.to_string()) || names.chain(&spec.other_domains).any(|name| matches(name)) {
         return Some(Vec::new());
     }
-    let servers = status.into_iter().flat_map(|status| &status.servers);
-    let named = |text: &Option<String>| text.as_ref().is_some_and(|text| text.to_ascii_lowercase().contains(query));
     let pods = cluster.pod_names();
-    let servers = servers.map(|server| (pods.label(&server.address), &server.alias));
-    let found = servers.filter(|(label, alias)| label.to_ascii_lowercase().contains(query) || named(alias));
-    let found: Vec<_> = found.map(|(label, _)| label).collect();
-    (!found.is_empty()).then_some(found)
+    let probed = status.into_iter().flat_map(|status| &status.servers);
+    let aliased = probed.clone().filter(|server| server.alias.as_deref().is_some_and(matches));
+    // A server that was never probed is only in the spec, or among the instances.
+    let listed = spec.servers.iter().filter_map(|it| Some(ServerAddr::new(&it.host, it.port).ok()?.to_string()));
+    let created = instances::all(&cluster.object).iter().map(|it| it.address.as_ref().unwrap_or(&it.name).clone());
+    let labels = probed.map(|server| server.address.clone()).chain(listed).chain(created).map(|it| pods.label(it));
+    let found = labels.filter(|label| matches(label)).chain(aliased.map(|server| pods.label(&server.address)));
+    Some(Vec::from_iter(BTreeSet::from_iter(found))).filter(|found| !found.is_empty())
+}
+
+/// Returns the start of the last failover that promoted a server. Switchovers do not count.
+fn last_failover(cluster: &Cluster) -> Option<Timestamp> {
+    let counts = |it: &&MysqlFailover| {
+        let is_failover = it.spec.role == LostRole::Primary && !it.is_first_start() && !record::is_switchover(it);
+        is_failover && record::phase(it).is_some_and(|phase| phase.promoted())
+    };
+    // The status keeps its summary after the record has been deleted.
+    let status = cluster.object.status.as_ref().filter(|status| !last_was_switchover(status));
+    let summary = status.and_then(|status| status.last_failover.as_ref()).filter(|last| last.phase == "Succeeded");
+    cluster.records.iter().filter(counts).filter_map(MysqlFailover::began).chain(summary.map(|last| last.time.0)).max()
 }
 
 fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> Part {
@@ -86,9 +120,8 @@ fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> P
     let row = Row {
         id: &id,
         cluster,
-        since: text::ago(state.since, now),
         state,
-        progress: instances::rollout(&cluster.object).and_then(|rollout| rollout.progress.as_deref()),
+        progress: super::instances::progress(&cluster.object),
         primary: cluster.pod_names().label(status.and_then(|status| status.primary.as_deref()).unwrap_or_default()),
         answering: status.and_then(|status| status.answering.as_deref()).unwrap_or_default(),
         lag: cluster
@@ -98,7 +131,7 @@ fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> P
             .map(|lag_s| format!("{lag_s} s"))
             .unwrap_or_default(),
         ready: ready.unwrap_or_default(),
-        last: text::ago(status.and_then(|status| status.last_failover.as_ref()).map(|last| last.time.0), now),
+        last: text::ago(last_failover(cluster), now),
         found,
     };
     Part::new(id.clone(), &row)

@@ -3,10 +3,10 @@
 mod layout;
 
 use askama::Template;
-use baton_client::render::{instances, pods::PodNames, tree};
+use baton_client::render::{health::Health, instances, pods::PodNames, tree};
 
 use self::layout::{Place, Shape};
-use super::{Part, text::Numbers};
+use super::{Part, cluster::notes, text::Numbers};
 use crate::{
     core::report::live::{Acks, Live},
     http::ui::Cluster,
@@ -133,7 +133,9 @@ pub(super) fn part(cluster: &Cluster, status: &MysqlClusterStatus, pods: &PodNam
 fn nodes(cluster: &Cluster, status: &MysqlClusterStatus, pods: &PodNames) -> Vec<Node> {
     let tree = tree::nodes(status);
     let has_primary = tree.first().is_some_and(|first| Some(&first.server.address) == status.primary.as_ref());
-    let mut nodes: Vec<_> = tree.iter().map(|node| server(cluster, status, pods, node)).collect();
+    let health = Health::of(&cluster.object);
+    let server = |node| server(cluster, status, pods, node, &notes(&health, status, node));
+    let mut nodes: Vec<_> = tree.iter().map(server).collect();
     let probed = |one: &&InstanceStatus| status.servers.iter().any(|it| Some(&it.address) == one.address.as_ref());
     for one in status.instances.iter().filter(|one| !probed(one)) {
         let node = instance(one);
@@ -161,7 +163,7 @@ fn instance(one: &InstanceStatus) -> Node {
     }
 }
 
-fn server(cluster: &Cluster, status: &MysqlClusterStatus, pods: &PodNames, node: &tree::Node<'_>) -> Node {
+fn server(cluster: &Cluster, status: &MysqlClusterStatus, pods: &PodNames, node: &tree::Node<'_>, notes: &str) -> Node {
     let (server, cached) = (node.server, cluster.picture.as_deref());
     let address = &server.address;
     let live = cached.and_then(|cached| Live::of(&cached.snapshot, &address.parse().ok()?)).unwrap_or_default();
@@ -191,7 +193,7 @@ fn server(cluster: &Cluster, status: &MysqlClusterStatus, pods: &PodNames, node:
         _ => Edge::Asynchronous,
     };
     let semi_sync = live.semi_sync.map(|acks| acks.to_string()).unwrap_or_default();
-    let facts = [server.role.clone(), semi_sync, trouble, pods.in_text(tree::notes(status, node))];
+    let facts = [server.role.clone(), semi_sync, trouble, pods.in_text(notes)];
     let facts: Vec<_> = facts.into_iter().filter(|fact| !fact.is_empty()).collect();
     Node {
         depth: node.depth,

@@ -209,11 +209,12 @@ pub struct MysqlFleetStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<i64>,
 
-    /// Number of listed clusters whose FailoverReady condition was True when the inventory was last read.
+    /// Number of listed clusters that were healthy or had only warnings when the inventory was last read: they could
+    /// fail over, and their durability and backups were as configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protected: Option<i64>,
 
-    /// The first 20 of the other clusters, each with the reason of that condition.
+    /// The first 20 of the other clusters, each with the reason of its worst finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unprotected: Vec<String>,
 

@@ -19,7 +19,7 @@ use serde::{
     de::value::{Error, StrDeserializer},
 };
 
-use super::{command, times};
+use super::{command, health::Finding, instances, times};
 use crate::records::history::history;
 
 /// Returns the cluster's condition of type `kind`.
@@ -32,16 +32,6 @@ pub fn condition<'a>(cluster: &'a MysqlCluster, kind: &str) -> Option<&'a Condit
 #[doc(hidden)]
 pub fn role(server: &ServerStatus) -> Role {
     Role::deserialize(StrDeserializer::<Error>::new(&server.role)).unwrap_or(Role::Unknown)
-}
-
-/// Returns the code of the most urgent analysis and the number of further ones, for example `DeadPrimary +2`.
-#[must_use]
-pub fn worst(status: &MysqlClusterStatus) -> String {
-    match status.analyses.as_slice() {
-        [] => String::new(),
-        [only] => only.code.clone(),
-        [first, more @ ..] => format!("{} +{}", first.code, more.len()),
-    }
 }
 
 /// Joins a server's problems into one line. A problem that one of the server's analyses also reports is shortened to
@@ -81,6 +71,26 @@ pub fn advice(code: &str) -> &'static str {
     known.map_or("Unknown to this plugin version. See docs/analyses.md of the operator's version.", |known| {
         known.row().advice
     })
+}
+
+/// Returns what the user can do about a finding, and what Baton will do. Empty if the finding's message has all that is
+/// known.
+#[must_use]
+pub fn next_steps(cluster: &MysqlCluster, finding: &Finding<'_>, now: Timestamp) -> String {
+    match finding.analysis {
+        Some(analysis) => advice(&analysis.code).to_owned(),
+        None => finding.server.and_then(|server| instances::replacement(cluster, server, now)).unwrap_or_default(),
+    }
+}
+
+/// Checks whether `status.lastFailover` describes a switchover.
+#[must_use]
+pub fn last_was_switchover(status: &MysqlClusterStatus) -> bool {
+    status
+        .last_failover
+        .as_ref()
+        .zip(status.last_switchover.as_ref())
+        .is_some_and(|(any, own)| any.record == own.record)
 }
 
 /// Prediction of what Baton would do if the primary died now.

@@ -65,7 +65,9 @@ impl<'a> Finding<'a> {
         Self { since, condition: Some(found), ..Self::new(risk, &found.reason, &found.message) }
     }
 
-    fn of_analysis(found: &'a AnalysisStatus) -> Self {
+    /// Converts an analysis.
+    #[must_use]
+    pub fn of_analysis(found: &'a AnalysisStatus) -> Self {
         let finding = Self::new(Risk::of_analysis(&found.code), &found.code, &found.message);
         Self { server: found.server.as_deref(), since: Some(found.since.0), analysis: Some(found), ..finding }
     }
@@ -108,6 +110,14 @@ impl<'a> Health<'a> {
         self.findings.iter().filter(|finding| finding.risk.level().is_problem())
     }
 
+    /// Returns each distinct risk once, worst first.
+    #[must_use]
+    pub fn risks(&self) -> Vec<Risk> {
+        let mut risks = Vec::from_iter(self.findings.iter().map(|finding| finding.risk));
+        risks.dedup();
+        risks
+    }
+
     /// Returns the cause of the worst problem and the number of further ones, for example `DeadPrimary +2`.
     #[must_use]
     pub fn summary(&self) -> String {
@@ -143,7 +153,9 @@ impl<'a> Status<'a> {
         let mut findings = inactive.map_or_else(|| self.of_active(generation), |only| vec![only]);
         findings.extend(self.backups(is_active).chain(self.standby(is_active)));
         if let Some(problem) = self.0.rollout.as_ref().and_then(|rollout| rollout.problem.as_ref())
-            && findings.iter().all(|it| it.reason != problem.reason || it.message != problem.message)
+            && !findings
+                .iter()
+                .any(|it| it.reason == problem.reason && (it.message == problem.message || it.server.is_some()))
         {
             let risk = if is_creating { Risk::CreationBlocked } else { Risk::InstancesNotUpToDate };
             let (since, condition) = (Some(problem.since.0), self.condition(UP_TO_DATE));
@@ -275,7 +287,10 @@ impl<'a> Status<'a> {
             let mut listed = replicas().filter(|it| is_listed(found, it)).peekable();
             listed.peek().is_some() && listed.all(|it| is_down(it) || self.is_excused(it))
         };
-        let others = broken.filter(|it| !is_covered(it)).map(|it| Finding::of_condition(Risk::ReplicaDown, it));
+        // No replica can replicate from a primary that is down, which has its own finding.
+        let has_source = !self.0.servers.iter().any(|it| self.0.primary.as_ref() == Some(&it.address) && is_down(it));
+        let others =
+            broken.filter(|it| has_source && !is_covered(it)).map(|it| Finding::of_condition(Risk::ReplicaDown, it));
         down.map(finding).chain(others).collect()
     }
 

@@ -4,9 +4,11 @@ use baton_api::v1alpha1::{
     MysqlCluster,
     mysql_cluster::instances::status::{InstanceStatus, Membership, ProblemStatus, RolloutStatus},
 };
+use baton_core::report::reason::Reason;
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::cluster::condition;
+use super::{cluster::condition, times};
 
 /// Returns `status.rollout`.
 pub fn rollout(cluster: &MysqlCluster) -> Option<&RolloutStatus> {
@@ -35,6 +37,25 @@ pub fn state(instance: &InstanceStatus) -> String {
 /// Formats a problem as its reason and message.
 pub fn problem(problem: &ProblemStatus) -> String {
     format!("{}: {}", problem.reason, problem.message)
+}
+
+/// Describes when Baton replaces the unreachable replica at `address`, and what the user can do. Returns `None` for any
+/// other server.
+pub(super) fn replacement(cluster: &MysqlCluster, address: &str, now: Timestamp) -> Option<String> {
+    let instance = all(cluster).iter().find(|it| it.address.as_deref() == Some(address))?;
+    let problem = instance.problem.as_ref().filter(|problem| Reason::Unreachable.is(&problem.reason))?;
+    let (name, patience) = (&instance.name, cluster.spec.instances.as_ref()?.replace_after);
+    let waited_s = u64::try_from(now.duration_since(problem.since.0).as_secs()).unwrap_or_default();
+    let when = match (patience.as_ms() / 1000).saturating_sub(waited_s) {
+        _ if condition(cluster, "Paused").is_some_and(|it| it.status == "True") => "after the pause".to_owned(),
+        0 => "as soon as the other instances allow it".to_owned(),
+        left_s => format!("in {}", times::span(left_s)),
+    };
+    let logs = format!("`kubectl -n {} logs {name}`", cluster.metadata.namespace.as_deref().unwrap_or_default());
+    Some(format!(
+        "Unless {name} responds again, Baton replaces it with a new clone {when} (spec.instances.replaceAfter is \
+         {patience}). Read {logs}. Start its maintenance to keep it, or lower replaceAfter to replace it sooner."
+    ))
 }
 
 /// Formats the numbers of instances, for example `2/3 ready, 1 up to date`.

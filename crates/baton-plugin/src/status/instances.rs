@@ -1,8 +1,7 @@
 //! The part of `kubectl baton status` about the servers that Baton runs.
 
 use baton_api::v1alpha1::{MysqlCluster, mysql_cluster::instances::status::InstanceStatus};
-use baton_client::render::{instances, times};
-use jiff::Timestamp;
+use baton_client::render::instances;
 
 use crate::table::{indented, table};
 
@@ -25,15 +24,12 @@ pub(super) fn list(cluster: &MysqlCluster) -> String {
     if rows.is_empty() { String::new() } else { table(&heads, &rows) }
 }
 
-/// Formats the rollout's progress and problem, the Services and the retained claims.
-pub(super) fn rollout(cluster: &MysqlCluster, now: Timestamp) -> String {
+/// Formats the rollout's progress, the Services and the retained claims.
+pub(super) fn rollout(cluster: &MysqlCluster) -> String {
     let Some(rollout) = instances::rollout(cluster) else { return String::new() };
     let mut text = format!("Rollout: {}\n", instances::counts(rollout));
     if let Some(progress) = &rollout.progress {
-        text += &format!("  in progress: {progress}\n");
-    }
-    if let Some(problem) = &rollout.problem {
-        text += &format!("  blocked for {} by {}\n", times::age(problem.since.0, now), instances::problem(problem));
+        text += &format!("  progress: {progress}\n");
     }
     let services = instances::services(cluster);
     if !services.is_empty() {

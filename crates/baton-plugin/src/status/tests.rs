@@ -37,6 +37,27 @@ fn last_failover_names_its_pods_and_is_never_the_first_start() {
 }
 
 #[test]
+fn stopped_archiving_is_a_problem_in_the_list_and_in_the_details() {
+    let mut value = healthy();
+    value["status"]["conditions"].as_array_mut().unwrap().push(json!({ "type": "Archiving", "status": "False",
+        "reason": "SecretMissing", "message": "Secret key not found", "lastTransitionTime": "2026-12-20T10:12:00Z" }));
+    let text = shown(value.clone(), &[]);
+    assert!(text.contains("Health: major\n  The newest transactions cannot be restored"), "{text}");
+    assert!(text.contains("Problems:\n  SecretMissing, for 6m: Secret key not found"), "{text}");
+    let text = list(&[cluster(value)], &[PodNames::default()], &StatusArgs::default(), now());
+    assert!(text.contains(" SecretMissing ") && text.trim_end().ends_with("major"), "{text}");
+}
+
+#[test]
+fn list_marks_a_last_failover_that_was_a_switchover() {
+    let mut value = healthy();
+    let last = json!({ "record": "shop-6", "time": "2026-12-20T10:12:00Z", "phase": "Succeeded" });
+    (value["status"]["lastFailover"], value["status"]["lastSwitchover"]) = (last.clone(), last);
+    let text = list(&[cluster(value)], &[PodNames::default()], &StatusArgs::default(), now());
+    assert!(text.contains("6m (switchover)"), "{text}");
+}
+
+#[test]
 fn settings_in_effect_are_printed() {
     let mut value = healthy();
     value["status"]["effective"] = json!({ "durabilityMode": "SemiSync", "detectionTier": "Fast",

@@ -118,3 +118,19 @@ async fn unlisted_cluster_keeps_its_routes_until_its_primary_takes_no_writes() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn cluster_whose_archiving_has_stopped_is_unprotected() {
+    let mut fixture = Fixture::start(&json!({})).await;
+    for (name, archiving) in [("shop", "False"), ("crm", "True")] {
+        let conditions =
+            [("Ready", "True"), ("FailoverReady", "True"), ("Archiving", archiving)].map(|(kind, status)| {
+                json!({ "type": kind, "status": status, "reason": if status == "True" { kind } else { "SecretMissing" },
+                "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" })
+            });
+        let mut cluster = fixture.cluster(name).unwrap();
+        cluster["status"] = json!({ "conditions": conditions });
+        fixture.server.put("mysqlclusters", &cluster);
+    }
+    assert_eq!(fixture.sync(&json!({}), &seeds(&["shop", "crm"])).await.unprotected, ["shop: SecretMissing"]);
+}

@@ -43,7 +43,7 @@ let held;
 let copying;
 /** @type {Update[]} Updates that were received and are not shown yet. */
 const updates = [];
-/** @type {Map<string, Element>} New parts by ID, held back while the user interacts with the old ones. */
+/** @type {Map<string, Element>} New parts by ID, held back while the user has selected text in the old ones. */
 const waiting = new Map();
 
 function follow() {
@@ -88,6 +88,12 @@ function showConnection(connected) {
 function applyUpdate({ title, parts, rows }) {
   document.title = `${title} · Baton`;
   const fresh = new Map(parts.map((html) => nodes(html).children[0]).map((part) => [part.id, part]));
+  // A new section means another page: the cluster or recovery was deleted, or exists again.
+  if ([...fresh.values()].some((part) => part.matches("section") && !document.getElementById(part.id))) {
+    waiting.clear();
+    main.replaceChildren(...fresh.values());
+    return;
+  }
   for (const [id, part] of fresh) {
     const old = document.getElementById(id);
     if (old) waiting.set(id, part);
@@ -107,15 +113,15 @@ function applyUpdates() {
 }
 
 /**
- * Checks whether the user has opened a menu or selected text in a part.
+ * Checks whether the user has selected text in a part.
  * @param {Element} part
  */
 function used(part) {
   const text = getSelection();
-  return part.querySelector(".menu[open]") || (copying && text && !text.isCollapsed && part.contains(text.anchorNode));
+  return copying && text && !text.isCollapsed && part.contains(text.anchorNode);
 }
 
-/** Replaces the changed parts, except those that the user is interacting with. */
+/** Replaces the changed parts, except those with selected text. Open menus stay open. */
 function replaceParts() {
   for (const [id, part] of waiting) {
     const old = document.getElementById(id);
@@ -292,7 +298,9 @@ async function send(what, values) {
  */
 function show(content) {
   dialog.replaceChildren(content);
-  /** @type {HTMLElement | null} */ (dialog.querySelector("select, input:not([type=hidden]), button"))?.focus();
+  /** @type {HTMLElement | null} */ (dialog.querySelector("select, input:not([type=hidden]), button"))?.focus({ preventScroll: true });
+  // On a phone, the first control can be below the fold, and the plan must be read from its title.
+  dialog.scrollTop = 0;
 }
 
 /**
@@ -324,7 +332,6 @@ document.addEventListener("click", (event) => {
   else if (button) showPlan({ ...button.dataset });
   else closeMenus(targetOf(event).closest(".menu"));
 });
-document.addEventListener("toggle", applyUpdates, true);
 
 const values = () => Object.fromEntries(new FormData(dialog.getElementsByTagName("form")[0]));
 dialog.addEventListener("change", (event) => {
@@ -342,7 +349,7 @@ dialog.addEventListener("submit", (event) => {
 /** @type {(event: Event) => HTMLElement | null} */
 const server = (event) => targetOf(event).closest?.("tr[data-server]");
 document.addEventListener("dragstart", (event) => {
-  dragged = server(event);
+  dragged = document.body.matches(".read-only") ? null : server(event);
   dragged?.classList.add("dragged");
 });
 document.addEventListener("dragover", (event) => {

@@ -132,7 +132,7 @@ risks! {
     SpecNotApplied, Major, Management, "A part of the spec or a route to the primary is not in force.";
     Degraded, Major, Failover, "A server is broken or misconfigured, which may impair reads or the next failover.";
     SwitchingOver, Warning, Writes, "A switchover is in progress, and writes pause until it ends.";
-    ReplicaDown, Warning, Failover, "A replica is down or not replicating, so one less can replace the primary.";
+    ReplicaDown, Warning, Failover, "A replica is down or not replicating, so fewer can replace the primary.";
     InstancesNotUpToDate, Warning, Management, "An instance does not work, or does not match the spec.";
     HookFailing, Warning, Failover, "A hook has failed or cannot run, so its work may be missing.";
     ProxyDegraded, Warning, Writes, "The proxy is impaired, so a switchover may close connections.";

@@ -155,3 +155,10 @@ fn instances_that_cannot_start_are_an_outage_unless_the_cluster_is_new() {
     blocked["primary"] = Value::Null;
     assert_eq!(risks(&blocked), [Risk::CreationBlocked]);
 }
+
+#[test]
+fn replicas_of_a_dead_primary_are_no_finding_of_their_own() {
+    let mut dead = status(&["Ready False Unreachable", "Replicating False NotReplicating b:1, c:1"]);
+    dead["servers"][0]["state"] = json!("Unreachable");
+    assert_eq!(risks(&dead), [Risk::NoWrites]);
+}
