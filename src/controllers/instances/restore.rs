@@ -21,7 +21,7 @@ use crate::{
     controllers::model::{self, digest, repository},
     core::instances::{
         cause::{Cause, Problem},
-        protocol::{Accounts, Restored},
+        protocol::{Accounts, Phase, Restored},
         state::{Instance, State},
     },
     k8s::{conditions::cut, secrets::SecretError},
@@ -165,7 +165,10 @@ pub(super) fn is_outdated(cluster: &Cluster, instance: &Instance, hash: Option<&
     let needs_access = repository.volume.is_some() || repository.service_account_name.is_some();
     let has_data = instance.report.as_ref().is_some_and(|report| report.has_data);
     match hash {
-        Some(_) if wanted.kind == Kind::Check && has_data => needs_access,
+        Some(_) if wanted.kind == Kind::Check && has_data => {
+            // Until the server runs, the status has no version, and the next pod would get the same access.
+            needs_access && instance.is(Phase::Running)
+        }
         _ if instance.had_data() => false,
         Some(hash) => *hash != wanted.hash(),
         None => needs_access && !has_data && is_first(cluster, &cluster.instance_name(instance.number)),
@@ -269,6 +272,9 @@ mod tests {
         let hash = cluster.restore.as_ref().map(Wanted::hash);
         let outdated = |has_data| [hash.as_ref(), None].map(|hash| is_outdated(&cluster, &first(has_data), hash));
         assert_eq!([outdated(false), outdated(true)], [[false, true], [true, false]]);
+        let mut starting = first(true);
+        starting.report.as_mut().unwrap().phase = Phase::Starting;
+        assert!(!is_outdated(&cluster, &starting, hash.as_ref()));
         assert!(status(&cluster, &writable_state(vec![first(true)])).is_none());
     }
 
