@@ -9,7 +9,7 @@ use std::{
 use baton_backup::{Progress, repository::Repository};
 use baton_core::instances::{
     cause::Problem,
-    protocol::{Notice, Phase, Report},
+    protocol::{Notice, Phase, Report, Restored},
     rewind,
     settings::Config,
 };
@@ -98,6 +98,7 @@ impl Manager {
         // Errors are ignored here. `supervise` reads this file again, and reports them.
         let inherited = files::read_json(&volume.inherited()).ok().flatten().filter(|_| has_data).unwrap_or_default();
         let restored = files::read_json(&volume.restored()).ok().flatten().filter(|_| has_data);
+        let restored = restored.map(|it: Restored| Restored { cluster_created: it.cluster_created.or(Some(0)), ..it });
         let restore_notes =
             files::read_json(&volume.restore_notes()).ok().flatten().filter(|_| has_data).unwrap_or_default();
         let standby = Some(Box::new(standby::load(volume)?));

@@ -132,6 +132,7 @@ async fn attempt(manager: &Manager, source: &Source, plan: &Plan, order: &Restor
         replayed: assembly.gtids.subtract(&backup.gtids).count(),
         last_commit: assembly.last_commit.map(|time| time.to_string()),
         gtids: assembly.gtids.to_string(),
+        cluster_created: order.requested.map(|time| time.as_second()),
     };
     let left_out = order.skip.intersect(&assembly.gtids).subtract(&backup.gtids);
     let (mut inherited, mut notes) = (backup.settings, source.notes.clone());

@@ -13,7 +13,7 @@ use crate::{
     controllers::model::digest,
     core::instances::{
         cause::{Cause, Problem},
-        protocol::Report,
+        protocol::{Report, Restored},
         state::Data,
     },
     v1alpha1::{
@@ -83,10 +83,12 @@ pub(super) fn refusal(
 
 fn conflict(cluster: &Cluster, observed: &Observed, reports: &BTreeMap<u32, Report>) -> Option<Problem> {
     let requested = requested(cluster)?;
+    let created = cluster.object.metadata.creation_timestamp.as_ref().map(|time| time.0.as_second());
+    let is_own = |restored: &Restored| restored.cluster_created.is_none_or(|time| Some(time) == created);
     let is_requested = match with_data(observed).next() {
         Some(_) => with_data(observed).any(|claim| claim.origin.as_ref() == Some(&requested)),
         // A new claim can be bound to a PersistentVolume that still has data.
-        None => reports.values().all(|report| !report.has_data || report.restored.is_some()),
+        None => reports.values().all(|report| !report.has_data || report.restored.as_ref().is_some_and(is_own)),
     };
     let (cause, field, remove) = match cluster.object.spec.import {
         Some(_) => (Cause::ImportFailed, "import", "delete the MysqlCluster, and apply it without"),
@@ -120,7 +122,8 @@ mod tests {
 
     fn cluster(mut spec: Value, status: &Value) -> Cluster {
         spec["instances"] = json!({ "image": "mysql:8.4", "storage": { "size": "20Gi" } });
-        let object = json!({ "metadata": { "name": "shop", "namespace": "prod" }, "spec": spec, "status": status });
+        let object = json!({ "metadata": { "name": "shop", "namespace": "prod", "creationTimestamp": "1970-01-01T00:00:02Z" },
+            "spec": spec, "status": status });
         Cluster::new(serde_json::from_value(object).unwrap()).unwrap()
     }
 
@@ -164,6 +167,18 @@ mod tests {
             is_refused(restore("monday", "a"), &claim(objects::NO_DATA, None), &reports)
         };
         assert_eq!([refuses(true), refuses(false)], [true, false]);
+    }
+
+    #[test]
+    fn data_that_an_earlier_cluster_has_restored_is_not_taken_for_the_restored_data() {
+        let refuses = |created: Value| {
+            let restored =
+                json!({ "history": "h", "backup": "b", "replayed": 0, "gtids": "", "clusterCreated": created });
+            let report =
+                Report { has_data: true, restored: serde_json::from_value(restored).unwrap(), ..Report::default() };
+            is_refused(restore("monday", "a"), &claim(objects::NO_DATA, None), &[(1, report)].into())
+        };
+        assert_eq!([json!(1), json!(2), json!(null)].map(refuses), [true, false, false]);
     }
 
     #[test]

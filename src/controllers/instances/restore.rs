@@ -200,7 +200,7 @@ pub(super) fn status(cluster: &Cluster, state: &State) -> Option<RestoreStatus> 
         return skipped("the cluster uses the volumes of an earlier MysqlCluster with this name");
     }
     let report = state.instances.iter().filter_map(|instance| instance.report.as_ref()).find(|it| it.has_data)?;
-    let Some(Restored { history, backup, replayed, last_commit, gtids }) = &report.restored else {
+    let Some(Restored { history, backup, replayed, last_commit, gtids, .. }) = &report.restored else {
         return skipped("the repository has no backup of this cluster; it has started empty")
             .filter(|_| wanted.kind == Kind::Automatic);
     };

@@ -246,6 +246,10 @@ pub struct Restored {
     pub last_commit: Option<String>,
     /// GTID set of the restored server.
     pub gtids: String,
+    /// Creation time of the `MysqlCluster` that asked for the restore, in Unix seconds, or 0 if the volume does not
+    /// record it. The manager of an earlier release sends none.
+    #[serde(default)]
+    pub cluster_created: Option<i64>,
 }
 
 /// A password, which `Debug` does not print.
