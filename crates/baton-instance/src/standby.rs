@@ -88,7 +88,9 @@ pub(super) async fn accept(manager: &Manager, order: Order) -> io::Result<()> {
         let (path, stored) = (manager.settings.volume().standby(), Stored { side: side.clone(), gtids });
         files::blocking(move || files::write_json(&path, &stored)).await?;
         let has_new_role = before.as_ref().is_none_or(|it| (it.phase, &it.term) != (side.phase, &side.term));
-        if has_new_role && side.phase != Phase::Demoting {
+        // After a start, the first order only brings an instance up to date, and can be as old as the outage.
+        let is_news = before.is_none() || manager.standby.order.borrow().is_some();
+        if has_new_role && is_news && side.phase != Phase::Demoting {
             outage::end(manager).await;
         }
         report(manager, |it| (it.stored, it.finished) = (Some(side), false));

@@ -164,7 +164,8 @@ impl Side {
 
     fn promote(&mut self, facts: &Facts<'_>, before: &Self) {
         if facts.accepted_loss == Some(self.term.number) {
-            let number = self.term.number.saturating_add(u64::from(!self.holds_term()));
+            // A new term keeps an acceptance that stays in the spec from applying to a later outage.
+            let number = self.term.number.saturating_add(u64::from(!self.holds_term() || self.term.gtids.is_some()));
             self.term = Term { number, holder: self.id.clone(), gtids: None };
         }
         if !self.holds_term() {

@@ -205,3 +205,14 @@ fn side_that_may_be_replaced_stays_read_only_until_it_reads_the_other_or_a_loss_
     let forced = held.next(&accepted);
     assert_eq!((forced.phase, forced.next(&accepted).phase), (Phase::Primary, Phase::Demoting));
 }
+
+#[test]
+fn loss_that_was_accepted_during_a_handover_does_not_override_a_later_outage() {
+    let [_, b] = pair();
+    let term = Term { number: 2, holder: "b".to_owned(), gtids: Some(transactions(1, 9)) };
+    let finished = Some(transactions(1, 8));
+    let accepted = Facts { wants_primary: true, has_data: true, accepted_loss: Some(2), finished, ..Facts::default() };
+    let promoted = Side { term, phase: Phase::Promoting, ..b.side }.next(&accepted).next(&accepted);
+    assert_eq!(promoted.phase, Phase::Primary);
+    assert_eq!(promoted.next(&Facts { may_be_replaced: true, ..accepted }).phase, Phase::Demoting);
+}
