@@ -129,11 +129,12 @@ async fn is_strict(servers: &[Source]) -> bool {
     false
 }
 
-/// Checks whether a rule of a filter that lists what to keep covers a table in `database`.
+/// Checks whether a rule of a filter covers a table in `database`. A rule that ignores tables must cover all of them.
 fn covers(kind: FilterKind, rule: &str, database: &str) -> bool {
     match kind {
         FilterKind::DoTable => rule.strip_prefix(database).is_some_and(|rest| rest.starts_with('.')),
-        FilterKind::WildDoTable => {
+        FilterKind::WildIgnoreTable if !rule.ends_with(".%") => false,
+        FilterKind::WildDoTable | FilterKind::WildIgnoreTable => {
             let pattern = regex::escape(&rule.split('.').next().unwrap_or_default().replace('\\', ""));
             Regex::new(&format!("^{}$", pattern.replace('_', ".").replace('%', ".*")))
                 .is_ok_and(|it| it.is_match(database))
@@ -143,24 +144,31 @@ fn covers(kind: FilterKind, rule: &str, database: &str) -> bool {
 }
 
 impl<'a> Part<'a> {
-    /// Checks that `server` does not keep the destination while it drops the rows that are on their way there.
+    /// Checks that the filters of `server` treat all databases that the restore can write to alike.
     ///
     /// # Errors
-    /// It does, so the rename would stop its applier or leave it with the old table.
+    /// They do not, so a rename would stop its applier or leave it with the old table.
     pub fn check_filters(self, server: &str, filters: &Filters) -> Result<()> {
-        let kinds = [FilterKind::DoDb, FilterKind::DoTable, FilterKind::WildDoTable, FilterKind::BinlogDoDb];
-        let keeps = |kind, database| filters.rules(kind).any(|rule| covers(kind, rule, database));
-        let needed = [Some(STAGING), self.keep_replaced_in].into_iter().flatten();
-        let mut pairs = needed.flat_map(|database| kinds.map(|kind| (kind, database)));
-        match pairs.find(|(kind, database)| keeps(*kind, self.into) && !keeps(*kind, database)) {
-            None => Ok(()),
-            Some((kind, database)) => Err(obstacle(format!(
-                "{server} has {} for the database {}, but not for {database}, so it could not apply the restore; add \
-                 {database} to that filter, or restore into another database",
-                kind.name(),
-                self.into
-            ))),
-        }
+        use FilterKind::{BinlogDoDb, BinlogIgnoreDb, DoDb, DoTable, IgnoreDb, WildDoTable, WildIgnoreTable};
+        let beside = self.keep_replaced_in.map(|_| self.beside());
+        let others = [Some(self.into), self.keep_replaced_in, beside.as_deref()].into_iter().flatten();
+        let kinds = [DoDb, DoTable, WildDoTable, BinlogDoDb, IgnoreDb, WildIgnoreTable, BinlogIgnoreDb];
+        let lists = |kind, database| filters.rules(kind).any(|rule| covers(kind, rule, database));
+        let mut pairs = others.flat_map(|database| kinds.map(|kind| (kind, database)));
+        let Some((kind, other)) = pairs.find(|(kind, other)| lists(*kind, other) != lists(*kind, STAGING)) else {
+            return Ok(());
+        };
+        let (listed, missing) = if lists(kind, other) { (other, STAGING) } else { (STAGING, other) };
+        Err(obstacle(format!(
+            "{server} has {} for the database {listed}, but not for {missing}, so it could not apply the restore; add \
+             {missing} to that filter, or restore into another database",
+            kind.name()
+        )))
+    }
+
+    /// Returns the database that gets the tables if they cannot replace those in use.
+    fn beside(self) -> String {
+        format!("{}_restored", self.database)
     }
 
     /// Checks that the names are allowed and free, and that the account can write, before a long restore begins.
@@ -181,7 +189,10 @@ impl<'a> Part<'a> {
             primary.rows(STAGE, &back::find_tables(self.keep_replaced_in.unwrap_or(self.into), self.table)).await?;
         if !taken.is_empty() {
             let fix = match self.keep_replaced_in {
-                Some(_) => "drop that, or name another database with --keep-replaced-in",
+                Some(_) => {
+                    "if an earlier restore or an interrupted attempt of this one has replaced the table, that is the only \
+                     copy of its newer rows; otherwise name another database with --keep-replaced-in"
+                }
                 None => "restore into another database, or use --replace",
             };
             return Err(obstacle(format!("the cluster already has {}; {fix}", list(taken.iter().map(read::name)))));
@@ -263,8 +274,12 @@ mod tests {
         {
             assert!(!passes(kind, rules, "app") && passes(kind, rules, "app_restored"), "{rules}");
         }
+        assert!(passes(FilterKind::WildDoTable, r"app%.%,baton\_%.%", "app"));
+        assert!(!passes(FilterKind::DoDb, "app,baton_restore_staging", "app_restored"));
+        assert!(!passes(FilterKind::IgnoreDb, "app", "app") && passes(FilterKind::IgnoreDb, "app", "app_restored"));
         assert!(
-            passes(FilterKind::WildDoTable, r"app%.%,baton\_%.%", "app") && passes(FilterKind::IgnoreDb, "app", "app")
+            !passes(FilterKind::WildIgnoreTable, "app.%", "app")
+                && passes(FilterKind::WildIgnoreTable, "app.t%", "app")
         );
     }
 }

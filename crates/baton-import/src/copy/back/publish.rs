@@ -41,7 +41,7 @@ impl Staged<'_> {
         (self.rows, self.refusal) = (rows, None);
         let (swap, locked) = match locked {
             Err(refusal) if self.part.keep_replaced_in.is_some() && !refusal.is_transient() => {
-                let beside = Box::pin(self.lock(&mut primary, &format!("{}_restored", self.part.database), &[])).await;
+                let beside = Box::pin(self.lock(&mut primary, &self.part.beside(), &[])).await;
                 let both = |error| obstacle(format!("nothing was replaced: {refusal}; the copy is dropped: {error}"));
                 let beside = beside.map_err(both)?;
                 self.refusal = Some(refusal);
