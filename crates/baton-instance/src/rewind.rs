@@ -14,7 +14,7 @@ use std::{
 
 use baton_core::instances::{
     protocol::Phase,
-    rewind::{Crash, Cut, LastLog, Marked, Replacement, Request, Verdict},
+    rewind::{Crash, Cut, Database, LastLog, Marked, Replacement, Request, Verdict},
 };
 use baton_mysql::{binlog::last_log, dialect::instance::server::WAITING_COMMITS, local::within};
 use tokio::{
@@ -107,7 +107,14 @@ async fn rewind(
     log: io::Result<LastLog>,
 ) -> Result<(), String> {
     let log = log.map_err(|error| format!("its last binary log cannot be read: {error}"))?;
-    let Some(planned) = Cut::plan(&log, order.1)? else { return Ok(()) };
+    let planned = Cut::plan(&log, order.1)?;
+    let (data, file) = (manager.settings.volume().data(), path.clone());
+    let list = move || Ok((databases::modified_us(&file)?, databases::list(&data)?));
+    let failed_to_list = |error| format!("its databases cannot be listed: {error}");
+    let (written_us, databases) = files::blocking(list.clone()).await.map_err(failed_to_list)?;
+    if planned.is_none() && Database::unlogged(&databases, written_us).is_none() {
+        return Ok(());
+    }
     let config = manager.effective_config();
     if options::outside_data(&manager.settings, config.clone()) != config {
         return Err("spec.instances.config names a path in the data directory".to_owned());
@@ -120,9 +127,13 @@ async fn rewind(
     if !find_open_log(manager).await.is_ok_and(|found| found == Some((order.1.replaced.clone(), path.clone()))) {
         return Err("another process has used its data directory".to_owned());
     }
-    let (data, file) = (manager.settings.volume().data(), path.clone());
-    let listed = files::blocking(move || Ok((databases::modified_us(&file)?, databases::list(&data)?))).await;
-    let (written_us, databases) = listed.map_err(|error| format!("its databases cannot be listed: {error}"))?;
+    let (written_us, databases) = files::blocking(list).await.map_err(failed_to_list)?;
+    let Some(planned) = planned else {
+        // No errant transaction would make the operator rebuild this server.
+        let Some(Database { name, .. }) = Database::unlogged(&databases, written_us) else { return Ok(()) };
+        return cut::discard(manager, format!("the database {name} has a change that may not be in the binary log"))
+            .await;
+    };
     planned.check_files(written_us, &databases)?;
     Box::pin(cut::run(manager, order, (path, log), planned, &lock)).await
 }

@@ -68,6 +68,14 @@ pub(super) async fn run(
     Ok(())
 }
 
+/// Sets the data aside, so that the instance is replaced. Returns only if the data is unchanged.
+pub(super) async fn discard(manager: &Manager, why: String) -> Result<(), String> {
+    let root = manager.settings.volume.clone();
+    let set_aside = move || files::rename(&Volume(&root).data(), &Volume(&root).rewinding());
+    files::blocking(set_aside).await.map_err(|error| format!("{why}, and the data cannot be set aside: {error}"))?;
+    match give_up(manager, why).await {}
+}
+
 async fn save(manager: &Manager, request: &Export, (path, log): (PathBuf, LastLog), offset: u64) -> Result<(), String> {
     let (order, root) = (crate::export::order(manager, request)?, manager.settings.volume.clone());
     let version = manager.update(|state| state.report.version.clone()).unwrap_or_default();

@@ -57,7 +57,9 @@ pub fn read(input: impl BufRead + Seek) -> io::Result<LastLog> {
         if let Some((transaction, index)) = &mut open {
             if !is_plain(&event, *index) {
                 let is_alone = transaction.content == Content::Rows && *index == 1 && event.ends;
-                let is_harmless = event.statement.as_ref().is_some_and(|(_, text)| own::is_harmless(text));
+                // A histogram is stored before its statement is logged.
+                let stores_nothing = |text: &str| own::is_harmless(text) && !text.to_uppercase().contains("HISTOGRAM");
+                let is_harmless = event.statement.as_ref().is_some_and(|(_, text)| stores_nothing(text));
                 transaction.content = if is_alone && is_harmless { Content::NoData } else { Content::Other };
             }
             *index += 1;

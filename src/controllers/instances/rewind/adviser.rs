@@ -184,6 +184,8 @@ impl Case<'_> {
     fn own_obstacle(&self, engine: &ClusterState) -> Option<&'static str> {
         let is_quarantined = engine.history.last.as_ref().is_some_and(|it| self.facts.quarantined.contains(&it.record));
         let reason = is_quarantined.then_some("it has committed transactions that the primary lacks");
+        // The engine has the spec before a slow reconciliation has updated the facts.
+        let reason = reason.or((!engine.policy.instances.rewinds).then_some("the spec no longer allows a rewind"));
         reason.or(engine.policy.exclusion_reason(self.addr))
     }
 
@@ -221,6 +223,7 @@ mod tests {
             policy.servers.entry(addr(name)).or_default().instance = Some(InstanceRole::Member);
         }
         record.old_primary_uuid = Some(snapshot::uuid(2));
+        policy.instances.rewinds = true;
         ClusterState::new(cluster.look(), policy, History { last: Some(record), ..History::default() }, None)
     }
 
@@ -259,6 +262,7 @@ mod tests {
         };
         assert!(rewinds(|_, _| {}));
         assert!(!rewinds(|engine, _| engine.policy.paused = true));
+        assert!(!rewinds(|engine, _| engine.policy.instances.rewinds = false));
         assert!(!rewinds(|engine, _| engine.policy.maintenance = [addr("r1")].into()));
         assert!(!rewinds(|_, facts| facts.quarantined = vec!["shop-7".to_owned()]));
         assert!(!rewinds(|_, facts| facts.obstacle = Some("spec.instances.rewind is false")));

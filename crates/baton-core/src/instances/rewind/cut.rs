@@ -48,6 +48,14 @@ pub struct Database {
     pub other_engine: Option<String>,
 }
 
+impl Database {
+    /// Finds a database that has changed after the last write to the binary log, at `written_us`.
+    #[must_use]
+    pub fn unlogged(databases: &[Self], written_us: i64) -> Option<&Self> {
+        databases.iter().find(|it| it.changed_us > written_us)
+    }
+}
+
 /// The content of the last binary log of a crashed server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LastLog {
@@ -262,5 +270,11 @@ mod tests {
         ] {
             assert!(cut.verify(&replacement, &set(executed), rolled_back).unwrap_err().contains(reason), "{executed}");
         }
+    }
+
+    #[test]
+    fn directory_that_changed_after_the_last_logged_statement_shows_an_unlogged_one() {
+        let databases = [Database { name: "app".into(), changed_us: 5, other_engine: None }];
+        assert_eq!([4, 5].map(|written_us| Database::unlogged(&databases, written_us).is_some()), [true, false]);
     }
 }
