@@ -79,6 +79,10 @@ impl Member {
         self.status.as_ref().is_ok_and(|status| status.spent || status.closing)
     }
 
+    fn is_open(&self) -> bool {
+        self.status.as_ref().is_ok_and(|status| !status.closing)
+    }
+
     fn is_fresh(&self) -> bool {
         self.status.is_ok() && !self.is_leaving()
     }
@@ -125,12 +129,13 @@ impl Controller {
         }
     }
 
-    fn freshness(&self) -> Vec<(String, bool)> {
-        self.members.iter().map(|(uid, member)| (uid.clone(), member.is_fresh())).collect()
+    /// Returns the state whose change calls for a new list. A Job closes when another replica has found its replacement.
+    fn freshness(&self) -> Vec<(String, bool, bool)> {
+        self.members.iter().map(|(uid, member)| (uid.clone(), member.is_fresh(), member.is_open())).collect()
     }
 
     fn state(&self) -> PoolState {
-        let open = self.members.values().filter(|member| member.status.as_ref().is_ok_and(|status| !status.closing));
+        let open = self.members.values().filter(|member| member.is_open());
         let (broken, open): (Vec<_>, Vec<_>) = open.partition(|it| it.status.as_ref().is_ok_and(|it| it.lacks_program));
         let (fresh, spent): (Vec<_>, Vec<_>) = open.into_iter().partition(|member| member.is_fresh());
         let ready: Vec<_> = fresh.into_iter().chain(spent).filter_map(|member| member.client.clone()).collect();
@@ -147,10 +152,11 @@ impl Controller {
         PoolState { ready, blocks_pods, problem: obstacle.or(problem) }
     }
 
-    /// Sends each Job a heartbeat. Once enough fresh Jobs answer, all others are asked to end.
+    /// Sends each Job a heartbeat. Each fresh Job lets a spent one end, so that a quota needs room for only one more pod.
     async fn send_heartbeats(&mut self) {
-        let fresh = self.members.values().filter(|member| member.is_fresh());
-        let kept: Vec<_> = fresh.take(self.size).map(|member| member.name.clone()).collect();
+        let mut open = Vec::from_iter(self.members.values().filter(|member| member.is_open()));
+        open.sort_by_key(|member| !member.is_fresh());
+        let kept: Vec<_> = open.into_iter().take(self.size).map(|member| member.name.clone()).collect();
         let mut requests = Vec::new();
         for member in self.members.values_mut() {
             let Some(client) = member.client.clone() else { continue };

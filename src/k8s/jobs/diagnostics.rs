@@ -86,10 +86,11 @@ impl Jobs {
     }
 }
 
-/// Returns the container that does the work. A webhook may have put a sidecar first, but that lacks the hook variables.
+/// Returns the container that does the work. A webhook may have put a sidecar first, but that lacks Baton's variables.
 fn own_container(pod: &Pod) -> Option<&Container> {
     let containers = &pod.spec.as_ref()?.containers;
-    let has_variables = |container: &&Container| container.env.iter().flatten().any(|it| it.name == "BATON_HOOK");
+    let is_batons = |name: &str| matches!(name, "BATON_HOOK" | "BATON_MANAGER_TLS");
+    let has_variables = |container: &&Container| container.env.iter().flatten().any(|it| is_batons(&it.name));
     let named = containers.iter().find(|container| container.name == "hook");
     named.or_else(|| containers.iter().find(has_variables)).or(containers.first())
 }
