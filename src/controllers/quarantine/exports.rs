@@ -72,7 +72,7 @@ impl Exports {
         let mut found = self.statuses.borrow().clone();
         let Some(spec) = &desired.export else { return found };
         for one in all {
-            let export = Export::of(key, &desired.uid, spec, one);
+            let export = export_of(key, desired, spec, one);
             let completed = export.filter(|export| desired.saved.get(&one.server) == Some(&export.job));
             found.extend(completed.map(|export| {
                 let Export { job, place, .. } = export;
@@ -81,6 +81,13 @@ impl Exports {
         }
         found
     }
+}
+
+/// Describes the export of a server. A completed one without a key stays valid, because it may be impossible to repeat.
+fn export_of(key: &ClusterKey, desired: &Desired, spec: &ExportSettings, one: &Quarantined) -> Option<Export> {
+    let plain = Export::of(key, &desired.uid, &ExportSettings { key: None, ..spec.clone() }, one);
+    let completed = plain.filter(|export| desired.saved.get(&one.server) == Some(&export.job));
+    completed.or_else(|| Export::of(key, &desired.uid, spec, one))
 }
 
 /// Task that creates and polls the export Jobs.
@@ -111,7 +118,7 @@ impl ExportController {
         let Some(spec) = &desired.export else { return };
         self.known.retain(|addr, _| quarantined.iter().any(|one| one.server == *addr));
         for one in quarantined {
-            let Some(export) = Export::of(&self.key, &desired.uid, spec, one) else {
+            let Some(export) = export_of(&self.key, desired, spec, one) else {
                 self.known.remove(&one.server);
                 continue;
             };
