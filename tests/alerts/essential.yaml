@@ -16,6 +16,7 @@ tests:
       - { series: 'baton_cluster_health{mysql_cluster="alone",level="major",risk="NoFailover",instance="b"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="cooldown",level="major",risk="FailoverAtRisk",instance="a"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="fell-back",level="major",risk="DataAtRisk",instance="a"}', values: '1x70' }
+      - { series: 'baton_cluster_condition{mysql_cluster="as-found",type="Durable",instance="a"}', values: '1x9 0x60' }
       - { series: 'baton_cluster_health{mysql_cluster="errant",level="major",risk="Diverging",code="ErrantTransactions",instance="a"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="disk",level="major",risk="VolumeFull",code="DiskFull",instance="a"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="disk",level="major",risk="VolumeFull",code="DiskFull",instance="b"}', values: '1x70' }
@@ -40,6 +41,7 @@ tests:
           - { labels: '{mysql_cluster="alone", alertname="BatonNotFailoverReady"}', value: 1 }
           - { labels: '{mysql_cluster="cooldown", alertname="BatonNotFailoverReady"}', value: 1 }
           - { labels: '{mysql_cluster="fell-back", alertname="BatonDataAtRisk"}', value: 1 }
+          - { labels: '{mysql_cluster="as-found", alertname="BatonDataAtRisk"}', value: 1 }
           - { labels: '{mysql_cluster="errant", alertname="BatonDataAtRisk"}', value: 1 }
           - { labels: '{mysql_cluster="disk", alertname="BatonVolumeNearlyFull"}', value: 1 }
           - { labels: '{mysql_cluster="archive", alertname="BatonArchiveStalled"}', value: 1 }
