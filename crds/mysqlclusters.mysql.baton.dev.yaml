@@ -3685,8 +3685,8 @@ spec:
                       type: string
                     state:
                       description: |-
-                        Current activity: Pending, Initializing, Restoring, Cloning, Starting, WarmingUp, CatchingUp, Running, Stopping,
-                        Stopped or Failed.
+                        Current activity: Pending, Initializing, Restoring, Cloning, Starting, WarmingUp, CatchingUp, Running,
+                        Unreachable, Stopping, Stopped or Failed.
                       type: string
                     version:
                       description: MySQL version that last ran on the volume. Absent until the instance has data.
@@ -3953,7 +3953,7 @@ spec:
                     type: string
                   phase:
                     description: |-
-                      Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those, or
+                      Succeeded: the data came from the repository. Skipped: the cluster found volumes with data, or
                       backup.autoRestore found no backup.
                     enum:
                     - Succeeded

@@ -281,9 +281,9 @@ spec:
                   type: string
                 type: array
               protected:
-                description: >-
-                  Number of listed clusters whose FailoverReady condition was True when the
-                  inventory was last read.
+                description: |-
+                  Number of listed clusters that were healthy or had only warnings when the inventory was last read: they could
+                  fail over, and their durability and backups were as configured.
                 format: int64
                 type: integer
               ready:
@@ -293,7 +293,7 @@ spec:
                 format: int64
                 type: integer
               unprotected:
-                description: The first 20 of the other clusters, each with the reason of that condition.
+                description: The first 20 of the other clusters, each with the reason of its worst finding.
                 items:
                   type: string
                 type: array

@@ -128,7 +128,7 @@ spec:
               restoreOnly:
                 description: |-
                   If set, Baton makes no backup, and copies a table or a database from the repository into the running cluster. It
-                  overwrites nothing.
+                  deletes no rows.
                 properties:
                   database:
                     description: Name of the database at the restored moment.
@@ -139,6 +139,13 @@ spec:
                     description: >-
                       Database that gets the tables, for example shop_restored. Baton creates it if
                       it does not exist.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                  keepReplacedIn:
+                    description: |-
+                      If set, the restored tables replace those with the same names in into, and take over their foreign keys and
+                      triggers. The replaced tables move to this database, for example shop_replaced. Default: a name must be free.
                     maxLength: 64
                     minLength: 1
                     type: string
@@ -4237,8 +4244,8 @@ spec:
                       type: string
                     state:
                       description: |-
-                        Current activity: Pending, Initializing, Restoring, Cloning, Starting, WarmingUp, CatchingUp, Running, Stopping,
-                        Stopped or Failed.
+                        Current activity: Pending, Initializing, Restoring, Cloning, Starting, WarmingUp, CatchingUp, Running,
+                        Unreachable, Stopping, Stopped or Failed.
                       type: string
                     version:
                       description: MySQL version that last ran on the volume. Absent until the instance has data.
@@ -4505,7 +4512,7 @@ spec:
                     type: string
                   phase:
                     description: |-
-                      Succeeded: the data came from the repository. Skipped: the cluster found volumes with data and uses those, or
+                      Succeeded: the data came from the repository. Skipped: the cluster found volumes with data, or
                       backup.autoRestore found no backup.
                     enum:
                     - Succeeded
@@ -6103,9 +6110,9 @@ spec:
                   type: string
                 type: array
               protected:
-                description: >-
-                  Number of listed clusters whose FailoverReady condition was True when the
-                  inventory was last read.
+                description: |-
+                  Number of listed clusters that were healthy or had only warnings when the inventory was last read: they could
+                  fail over, and their durability and backups were as configured.
                 format: int64
                 type: integer
               ready:
@@ -6115,7 +6122,7 @@ spec:
                 format: int64
                 type: integer
               unprotected:
-                description: The first 20 of the other clusters, each with the reason of that condition.
+                description: The first 20 of the other clusters, each with the reason of its worst finding.
                 items:
                   type: string
                 type: array
@@ -6425,6 +6432,11 @@ spec:
                 - Failed
                 - Refused
                 type: string
+              pods:
+                additionalProperties:
+                  type: string
+                description: Name of the pod of spec.server and spec.source during the operation, by address.
+                type: object
               steps:
                 description: >-
                   Steps executed on the servers, oldest first. Times are relative to the start of
@@ -6572,6 +6584,11 @@ spec:
                         User and client address. Not verified, because anyone who can edit this object can write this field. The
                         operator's log has the authenticated callers.
                       maxLength: 256
+                      type: string
+                    pod:
+                      description: Name of the pod that had this address at the time of the change.
+                      maxLength: 253
+                      minLength: 1
                       type: string
                     said:
                       description: Details of the change, for example the owner, reason and end of a downtime.

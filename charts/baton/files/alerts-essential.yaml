@@ -18,7 +18,12 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster, code)
       (baton_cluster_health{risk=~"DataAtRisk|Diverging"} unless on (cluster, mysql_cluster, job, instance)
-      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) or on
+      (cluster, mysql_cluster) (max by (cluster, mysql_cluster)
+      (baton_cluster_condition{type="Durable"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
+      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) == 0 and max by
+      (cluster, mysql_cluster)
+      (max_over_time(baton_cluster_condition{type="Durable"}[1d])) == 1)
     for: 5m
     labels:
       severity: warning

@@ -282,6 +282,11 @@ spec:
                 - Failed
                 - Refused
                 type: string
+              pods:
+                additionalProperties:
+                  type: string
+                description: Name of the pod of spec.server and spec.source during the operation, by address.
+                type: object
               steps:
                 description: >-
                   Steps executed on the servers, oldest first. Times are relative to the start of

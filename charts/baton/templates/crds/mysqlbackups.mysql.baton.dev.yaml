@@ -64,7 +64,7 @@ spec:
               restoreOnly:
                 description: |-
                   If set, Baton makes no backup, and copies a table or a database from the repository into the running cluster. It
-                  overwrites nothing.
+                  deletes no rows.
                 properties:
                   database:
                     description: Name of the database at the restored moment.
@@ -75,6 +75,13 @@ spec:
                     description: >-
                       Database that gets the tables, for example shop_restored. Baton creates it if
                       it does not exist.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                  keepReplacedIn:
+                    description: |-
+                      If set, the restored tables replace those with the same names in into, and take over their foreign keys and
+                      triggers. The replaced tables move to this database, for example shop_replaced. Default: a name must be free.
                     maxLength: 64
                     minLength: 1
                     type: string

@@ -101,6 +101,11 @@ spec:
                         operator's log has the authenticated callers.
                       maxLength: 256
                       type: string
+                    pod:
+                      description: Name of the pod that had this address at the time of the change.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
                     said:
                       description: Details of the change, for example the owner, reason and end of a downtime.
                       maxLength: 256
