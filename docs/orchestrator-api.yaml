@@ -4719,6 +4719,15 @@ components:
       required: false
       schema:
         type: string
+    expectedPrimary:
+      description: >-
+        Primary that the client saw, as host:port; the call fails if it has been
+        replaced
+      in: query
+      name: expectedPrimary
+      required: false
+      schema:
+        type: string
     hint:
       description: >-
         Name of a cluster, or host:port of one of its servers; read calls also accept a

@@ -30,6 +30,7 @@ const PARAMETERS: &[(&str, &str, bool)] = &[
     ("code", "HTTP status to return if this operator replica is not the leader", true),
     ("comment", "Comment to record with the acknowledgment; required", false),
     ("config", "Name of an orchestrator configuration file", false),
+    ("expectedPrimary", "Primary that the client saw, as host:port; the call fails if it has been replaced", false),
     (
         "hint",
         "Name of a cluster, or host:port of one of its servers; read calls also accept a unique part of an address",

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 
 use baton_api::v1alpha1::{
     MysqlCluster,
-    mysql_cluster::standby::{ANNOTATION_RECOPY, Phase, STANDBY_READY, StandbyStatus},
+    mysql_cluster::standby::{ANNOTATION_RECOPY, Phase, Role, STANDBY_READY, StandbyStatus},
 };
 use baton_client::render::{cluster::condition, command, instances};
 use serde_json::{Value, json};
@@ -48,7 +48,11 @@ async fn read(session: &Session, name: &str) -> Result<(&'static str, StandbySta
 pub(crate) async fn promote(session: &mut Session, args: &PromoteArgs) -> Result<CommandOutcome, PluginError> {
     let name = &args.cluster;
     let (field, status) = read(session, name).await?;
-    let forces = args.accept_data_loss && !matches!(status.phase, Phase::Primary | Phase::Demoting);
+    // A side that asks for the primary role is `Demoting` while it may have been replaced during an outage.
+    let wants_primary =
+        session.access.get::<MysqlCluster>(name).await?.spec.standby.is_some_and(|it| it.role == Role::Primary);
+    let holds_term = status.phase == Phase::Primary || status.phase == Phase::Demoting && !wants_primary;
+    let forces = args.accept_data_loss && !holds_term;
     if forces && status.phase == Phase::Copying {
         return Err(PluginError::Usage(format!("{name} has no data yet, so it cannot be promoted without its source")));
     }
@@ -261,6 +265,15 @@ mod tests {
         assert_eq!(request(&server), json!(["Primary", 4]));
         demote(&mut session(&server).0, "shop", NO_WAIT).await.unwrap();
         assert_eq!(request(&server), json!(["Standby", null]));
+    }
+
+    #[tokio::test]
+    async fn accepted_loss_ends_the_wait_after_an_outage_but_is_not_left_behind_by_a_reverted_demotion() {
+        let server = side("Demoting");
+        for accepted in [json!(null), json!(4)] {
+            force(&server, true).await.unwrap();
+            assert_eq!(request(&server), json!(["Primary", accepted]));
+        }
     }
 
     #[tokio::test]

@@ -19,3 +19,4 @@ spec:
   deadline: "2026-12-19T03:00:00Z"
   reason: replace the disk of db-1
   requestedBy: ada
+  expected: { primary: "db-1:3306", epoch: 7 }
