@@ -33,6 +33,7 @@ on_series! {
     anything_else_is_kept: Mysql80 Mysql84 Mysql97;
     statement_that_changes_no_data_is_cut: Mysql80 Mysql84 Mysql97;
     change_behind_a_pending_rotation_prevents_the_cut: Mysql80 Mysql84 Mysql97;
+    unlogged_change_is_not_served_although_nothing_must_be_cut: Mysql84;
     running_donor_is_neither_cut_nor_started_again: Mysql80 Mysql84 Mysql97;
     committed_transaction_fails_the_check: Mysql80 Mysql84 Mysql97;
     last_commit_fails_the_check_or_is_rolled_back_and_exported: Mysql80 Mysql84 Mysql97;
@@ -296,6 +297,25 @@ async fn change_behind_a_pending_rotation_prevents_the_cut(series: Series) {
         let report = primary.rewind().await;
         primary.assert_kept(report, reason).await;
     }
+}
+
+/// The waiting commit has reached the new primary, and only its ACK was lost.
+async fn unlogged_change_is_not_served_although_nothing_must_be_cut(series: Series) {
+    let mut primary = Primary::start(series).await;
+    primary.wait_in("DO 0", &CHANGES[..1]).await;
+    let last: u64 = primary.confirmed.1.rsplit('-').next().unwrap().parse().unwrap();
+    primary.confirmed.1 += &format!(":{}", last + 1);
+    primary.begin("FLUSH BINARY LOGS").await;
+    until("the pending rotation", async || {
+        tokio::time::timeout(Duration::from_secs(1), primary.pod.sql("SHOW BINARY LOGS")).await.err()
+    })
+    .await;
+    primary.begin("CREATE DATABASE other").await;
+    until("the directory", async || primary.pod.path("volume/data/other").exists().then_some(())).await;
+    primary.pod.signal_server("-KILL");
+    let report = primary.rewind().await;
+    assert!(!report.has_data && report.rewind.has_failed, "{report:?}");
+    assert!(primary.pod.path("volume/rewinding/other").exists());
 }
 
 /// A second manager gets the volume of a server that still runs, as after the forced deletion of a pod.
