@@ -281,5 +281,5 @@ upgrade_instances_from() (
   node_with upgrade 1.34
   BATON_BINARY="$released/baton" BATON_IMAGE_TAG=released dev/images/load.sh baton
   operator_chart="$released/chart" operator_for_instances "$busy_node,image.tag=released" mysql-8.4
-  nextest --run-ignored all --no-capture
+  BATON_RELEASE=$1 nextest --run-ignored all --no-capture
 )

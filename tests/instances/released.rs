@@ -23,7 +23,8 @@ fn upgrade() {
 }
 
 /// Kills a primary with unconfirmed commits. Its manager is frozen until the failover, so that it cannot restart the server.
-fn fail_over_without_a_cut(cluster: &Cluster) {
+/// It is rewound only if the release has the rewind too.
+fn fail_over(cluster: &Cluster) {
     let old = cluster.primary();
     cluster.with_waiting_commits(|| {
         cluster.signal("STOP", &old, "baton");
@@ -33,7 +34,8 @@ fn fail_over_without_a_cut(cluster: &Cluster) {
     cluster.signal("CONT", &old, "baton");
     cluster.settle();
     let files = cluster.on_volume(&old, &["find", ".", "-maxdepth", "2", "-name", "*rewind*"]);
-    assert_eq!((cluster.last_cut(), files.as_str()), (None, ""));
+    let rewinds = !matches!(std::env::var("BATON_RELEASE").unwrap().as_str(), "0b8b100" | "fe3853c");
+    assert_eq!([cluster.last_cut().is_some(), !files.is_empty()], [rewinds; 2], "{files}");
     cluster.stop_writers();
     cluster.assert_equal_tables();
     cluster.start_writers();
@@ -57,7 +59,7 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     cluster.writes();
 
     cluster.case("a failover among the instance managers of the release");
-    fail_over_without_a_cut(&cluster);
+    fail_over(&cluster);
     assert_eq!(manager_image(&cluster, &cluster.primary()), "localhost/baton:released");
 
     cluster.case("the new instance managers open the volumes of the release");
@@ -65,11 +67,11 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     assert_eq!(manager_image(&cluster, &cluster.primary()), "localhost/baton:dev");
     cluster.wait("the same range", is_protected);
 
-    cluster.case("after a rollback of the operator, a new instance manager cuts nothing");
+    cluster.case("a failover with the operator of the release and new instance managers");
     cluster.wait_for_mark();
     run("helm", &["rollback", "baton", "--namespace", OPERATOR_NAMESPACE, "--wait", "--timeout=240s"], "");
     cluster.settle();
-    fail_over_without_a_cut(&cluster);
+    fail_over(&cluster);
     upgrade();
     cluster.wait("the same range", is_protected);
 
