@@ -157,8 +157,9 @@ fn is_first(cluster: &Cluster, instance: &str) -> bool {
 
 /// Checks whether an instance's pod, whose [`ANNOTATION_HASH`] is `hash`, must be replaced before it has clients.
 ///
-/// It may be restoring to a target that the spec no longer has, or lack access to the repository. After a mere check, it
-/// must not keep a repository's ServiceAccount, or a volume that the archiver needs on another node.
+/// It may be restoring to a target that the spec no longer has, or lack access to the repository. After the check for
+/// earlier backups, the pod must not keep the repository's ServiceAccount, or a volume that the archiver needs on
+/// another node.
 pub(super) fn is_outdated(cluster: &Cluster, instance: &Instance, hash: Option<&String>) -> bool {
     let Some(wanted) = pending(cluster) else { return false };
     let repository = &wanted.spec.repository;

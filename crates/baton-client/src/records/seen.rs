@@ -22,7 +22,7 @@ pub fn stated(expected: &Expected) -> Result<Seen, String> {
 }
 
 /// Returns the state for which `request` was made: its `spec.expected`, or else the last epoch before the first recovery
-/// that followed its creation. `records` may include those of other clusters.
+/// that followed its creation. Records of other clusters are ignored.
 ///
 /// # Errors
 /// See [`stated`].

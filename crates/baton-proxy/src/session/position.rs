@@ -7,7 +7,7 @@ const UUID_LEN: usize = 36;
 /// The transactions of a server.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Position {
-    /// Those in progress. One is visible a moment before it counts as executed, but an applier can also have just begun it.
+    /// `gtid_owned`: transactions that are committed but not yet in `gtid_executed`, or that have only begun.
     pub(crate) owned: String,
     pub(crate) executed: String,
 }

@@ -39,7 +39,7 @@ const QUERY_TIMEOUT: u16 = 3024;
 pub(super) struct Swap {
     /// The names that the tables get.
     pub(super) names: Vec<TableName>,
-    /// Those of `names` that tables in use have, and the database to which these move.
+    /// The existing tables that the restored tables replace. They move to the database `kept_in`.
     pub(super) replaced: Vec<TableName>,
     pub(super) kept_in: String,
     pub(super) attached: Attached,
