@@ -72,7 +72,7 @@ pub struct History {
 }
 
 /// Checks whether Baton created the `MysqlFailover`, rather than a user.
-fn made_by_baton(record: &MysqlFailover) -> bool {
+pub(super) fn made_by_baton(record: &MysqlFailover) -> bool {
     record.labels().contains_key(LABEL_CLUSTER)
 }
 

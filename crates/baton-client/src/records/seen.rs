@@ -4,7 +4,7 @@ use baton_api::v1alpha1::{Expected, MysqlFailover, mysql_failover::LostRole};
 use baton_core::{failover::seen::Seen, model::id::Epoch};
 use kube::ResourceExt;
 
-use super::history::epoch;
+use super::history::{epoch, made_by_baton};
 
 /// Resolution of `metadata.creationTimestamp`, in milliseconds.
 const TIMESTAMP_MS: i64 = 1000;
@@ -45,11 +45,13 @@ pub fn seen(
 }
 
 /// Returns a time that is not after the promotion in `record`, in Unix milliseconds. It adds a duration to the API
-/// server's timestamp, so that the operator's clock has no effect.
+/// server's timestamp, so that the operator's clock has no effect. Only a user's request can have waited before its start.
 fn promoted_ms(record: &MysqlFailover) -> Option<i64> {
     let status = record.status.as_ref().filter(|status| status.new_primary.is_some())?;
     let took_ms = status.timings.as_ref().and_then(|timings| timings.writable?.checked_sub(timings.recorded?));
-    Some(record.creation_timestamp()?.0.as_millisecond().saturating_add(took_ms.unwrap_or_default()))
+    let started = status.started_at.as_ref().filter(|_| !made_by_baton(record)).map(|time| time.0);
+    let began = started.max(record.creation_timestamp().map(|time| time.0))?;
+    Some(began.as_millisecond().saturating_add(took_ms.unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -84,6 +86,14 @@ mod tests {
         assert_eq!(epoch_seen(&none, &earlier), None, "a script's next request follows within the same second");
         assert_eq!(epoch_seen(&none, &[record("shop", 6, 30, 100), record("shop", 5, 21, 100)]), Some(4));
         assert_eq!(epoch_seen(&none, &[record("shop", 5, 15, 8000)]), Some(4), "created during the failover");
+    }
+
+    #[test]
+    fn forced_failover_that_waited_in_the_queue_counts_from_its_start() {
+        let mut forced = record("shop", 5, 15, 100);
+        forced.status.as_mut().unwrap().started_at =
+            serde_json::from_value(json!("2026-01-01T00:00:25.000000Z")).unwrap();
+        assert_eq!(epoch_seen(&json!(null), &[forced]), Some(4));
     }
 
     #[test]
