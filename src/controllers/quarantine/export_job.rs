@@ -162,6 +162,21 @@ impl Export {
         Some(Self { job: format!("baton-export-{digest}"), place, file, set })
     }
 
+    /// Like [`Export::of`], and also returns the settings of the export's Job. `saved` is the result of
+    /// [`exported_servers`]. An export that was completed without a key stays valid, because it may be impossible to
+    /// repeat.
+    pub(super) fn current(
+        key: &ClusterKey,
+        uid: &str,
+        config: &ExportSettings,
+        saved: &BTreeMap<ServerAddr, String>,
+        entry: &Quarantined,
+    ) -> Option<(Self, ExportSettings)> {
+        let with = |config: ExportSettings| Some((Self::of(key, uid, &config, entry)?, config));
+        let plain = with(ExportSettings { key: None, ..config.clone() });
+        plain.filter(|(export, _)| saved.get(&entry.server) == Some(&export.job)).or_else(|| with(config.clone()))
+    }
+
     /// Returns the reason why no Job can perform this export, if there is one.
     #[must_use]
     pub fn impossible(&self) -> Option<&'static str> {
@@ -338,6 +353,21 @@ mod tests {
         insta::assert_yaml_snapshot!(serde_json::to_value((&task.volumes, env.collect::<Vec<_>>())).unwrap());
         let plain = Target::S3(S3Export { prefix: None, ..bucket() });
         assert_eq!(plain.folder(&"db:3306".parse().unwrap()).unwrap(), "s3://saved");
+    }
+
+    #[test]
+    fn completed_export_without_a_key_stays_current_when_a_key_is_added() {
+        let (key, one) = (key(), one("db-1:3306", None, 103));
+        let plain = config(Target::Claim("saved".to_owned()));
+        let keyed = ExportSettings { key: Some("key".to_owned()), ..plain.clone() };
+        let of = |config: &ExportSettings| (Export::of(&key, "a", config, &one).unwrap(), config.clone());
+        let current = |job: &str| {
+            let saved = BTreeMap::from([(one.server.clone(), job.to_owned())]);
+            Export::current(&key, "a", &keyed, &saved, &one).unwrap()
+        };
+        assert_eq!(current(&of(&plain).0.job), of(&plain));
+        assert_eq!(current(&of(&keyed).0.job), of(&keyed));
+        assert_eq!(current("of-an-earlier-failover"), of(&keyed));
     }
 
     #[test]

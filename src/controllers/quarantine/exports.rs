@@ -70,9 +70,8 @@ impl Exports {
         all: &[Quarantined],
     ) -> BTreeMap<ServerAddr, Exported> {
         let mut found = self.statuses.borrow().clone();
-        let Some(spec) = &desired.export else { return found };
         for one in all {
-            let export = export_of(key, desired, spec, one);
+            let export = export_of(key, desired, one).map(|(export, _)| export);
             let completed = export.filter(|export| desired.saved.get(&one.server) == Some(&export.job));
             found.extend(completed.map(|export| {
                 let Export { job, place, .. } = export;
@@ -83,11 +82,9 @@ impl Exports {
     }
 }
 
-/// Describes the export of a server. A completed one without a key stays valid, because it may be impossible to repeat.
-fn export_of(key: &ClusterKey, desired: &Desired, spec: &ExportSettings, one: &Quarantined) -> Option<Export> {
-    let plain = Export::of(key, &desired.uid, &ExportSettings { key: None, ..spec.clone() }, one);
-    let completed = plain.filter(|export| desired.saved.get(&one.server) == Some(&export.job));
-    completed.or_else(|| Export::of(key, &desired.uid, spec, one))
+/// Returns the export of a server and the settings of its Job. The status and the rebuild must agree on it.
+pub(super) fn export_of(key: &ClusterKey, desired: &Desired, one: &Quarantined) -> Option<(Export, ExportSettings)> {
+    Export::current(key, &desired.uid, desired.export.as_ref()?, &desired.saved, one)
 }
 
 /// Task that creates and polls the export Jobs.
@@ -115,10 +112,9 @@ impl ExportController {
     }
 
     async fn reconcile(&mut self, desired: &Desired, quarantined: &[Quarantined]) {
-        let Some(spec) = &desired.export else { return };
         self.known.retain(|addr, _| quarantined.iter().any(|one| one.server == *addr));
         for one in quarantined {
-            let Some(export) = export_of(&self.key, desired, spec, one) else {
+            let Some((export, spec)) = export_of(&self.key, desired, one) else {
                 self.known.remove(&one.server);
                 continue;
             };
@@ -132,7 +128,7 @@ impl ExportController {
                 // The status records the export as complete. Do not query the Job, which may have been deleted.
                 () if desired.saved.get(&one.server) == Some(&export.job) => Progress::Succeeded,
                 () if !self.shared.leads() => return,
-                () => progress(&self.shared, &self.key, &desired.uid, spec, &export, one).await,
+                () => progress(&self.shared, &self.key, &desired.uid, &spec, &export, one).await,
             };
             self.known.insert(one.server.clone(), (export, progress, Instant::now()));
         }

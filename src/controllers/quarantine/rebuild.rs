@@ -8,7 +8,7 @@ use crate::{
     controllers::{
         failover::records::{Records, rebuild::RebuildPreconditions},
         model::{desired::Desired, exports::Progress},
-        quarantine::export_job::Export,
+        quarantine::exports::export_of,
         shared::Shared,
     },
     core::{
@@ -86,16 +86,13 @@ impl RebuildPort for RebuildAdapter {
     }
 
     fn export_job(&self, desired: &Arc<Desired>, entry: &Quarantined) -> Option<String> {
-        Some(Export::of(&self.key, &desired.uid, desired.export.as_ref()?, entry)?.job)
+        export_of(&self.key, desired, entry).map(|(export, _)| export.job)
     }
 
     async fn check_export(&self, desired: &Arc<Desired>, entry: &Quarantined) -> Result<(), String> {
-        let settings = desired.export.as_ref();
-        let export = settings.and_then(|settings| Export::of(&self.key, &desired.uid, settings, entry));
-        let (settings, export) = settings
-            .zip(export)
+        let (export, settings) = export_of(&self.key, desired, entry)
             .ok_or("a rebuild requires an export of the errant transactions; set spec.failover.export")?;
-        if let Some(request) = export.request(&self.key, settings, entry) {
+        if let Some(request) = export.request(&self.key, &settings, entry) {
             return match super::exports::to_own_volume(&self.shared, &self.key, &entry.server, &request).await {
                 Progress::Succeeded => Ok(()),
                 Progress::Failed(reason) => Err(format!("the instance manager failed to verify the export: {reason}")),
@@ -110,7 +107,7 @@ impl RebuildPort for RebuildAdapter {
             .as_ref()
             .ok_or("cannot verify the export because Jobs are disabled; set the chart value jobs.enabled=true")?;
         let (jobs, job) = (Jobs::new(&self.shared.client, jobs.setup.clone()), &export.job);
-        match jobs.ensure(&export.task(&self.key, &desired.uid, settings, entry)).await {
+        match jobs.ensure(&export.task(&self.key, &desired.uid, &settings, entry)).await {
             Ok(Outcome::Succeeded) => Ok(()),
             Ok(Outcome::Failed(reason)) => Err(format!("Job {job} failed to verify the export: {reason}")),
             Ok(_) => Err(format!("waiting for Job {job} to verify the export")),
