@@ -19,8 +19,8 @@ use crate::{
 
 /// Time for which a finished Job and its log are kept, in seconds.
 const KEEP_S: i32 = 86_400;
-/// Time after which Kubernetes ends a Job, in seconds. It ends one whose sidecar still runs when no pool is left in the
-/// namespace. Any other Job is replaced long before.
+/// Time after which Kubernetes ends a Job, in seconds. Only a Job that a sidecar keeps running reaches it, and only if
+/// no pool is left in the namespace to delete that Job.
 const DEADLINE_S: i64 = 7 * 86_400;
 /// The annotation without which the Cluster Autoscaler does not remove a node whose pod has an `emptyDir`.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";

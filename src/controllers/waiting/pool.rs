@@ -43,8 +43,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 const LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// Time without an answer after which a Job is reported, or replaced if another one answers.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Age from which a Job that does not work can be deleted, in seconds. Until then, a failed Job slows its replacement
-/// down. kube-prometheus fires `KubeJobFailed` after 15 minutes.
+/// Age from which a Job that does not work can be deleted, in seconds. A failed Job must stay for a while, because the
+/// backoff before the next Job counts it. It must be gone within 15 minutes, when kube-prometheus fires `KubeJobFailed`.
 const START_S: i64 = 600;
 
 pub(super) struct Controller {
