@@ -1,4 +1,4 @@
-//! Divides the clusters into shards, and the shards among the operator replicas (docs/sharding.md).
+//! Divides the clusters into shards, and the shards among the operator replicas (docs/sizing.md#shards).
 //!
 //! Every operator replica computes the same assignment from the list of replicas. The assignment only balances the
 //! load. A shard's Lease decides which replica may act, so it is safe for replicas to see different lists.
