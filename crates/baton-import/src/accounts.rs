@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use baton_core::model::version::Version;
 use baton_mysql::dialect::instance::privileges::DATA;
+use serde::{Deserialize, Serialize};
 
 use crate::text::{find_unquoted, replace, split_list, split_unquoted, unquote};
 
@@ -35,7 +36,7 @@ const ALL_57: &str = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, SHUT
 
 pub(crate) const NATIVE_PASSWORD: &str = "mysql_native_password";
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub(crate) struct AccountName {
     pub(crate) user: String,
     pub(crate) host: String,

@@ -220,7 +220,7 @@ impl Column {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum ObjectKind {
     Function,
     Procedure,
@@ -244,7 +244,7 @@ impl ObjectKind {
 }
 
 /// A view or a stored program.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Object {
     pub(crate) kind: ObjectKind,
     pub(crate) name: TableName,
@@ -263,13 +263,13 @@ impl fmt::Display for Object {
 }
 
 /// A trigger, and the table that fires it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Trigger {
     pub(crate) table: TableName,
     pub(crate) object: Object,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ForeignKey {
     pub(crate) name: String,
     pub(crate) child: TableName,
@@ -304,7 +304,7 @@ impl fmt::Display for ForeignKey {
 }
 
 /// The settings under which an [`Object`] was created, and under which it runs.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct Context {
     pub(crate) sql_mode: String,
     pub(crate) time_zone: String,

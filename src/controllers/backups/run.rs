@@ -41,6 +41,9 @@ const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 /// Prefix of the part of `status.message` that keeps the error of a failed attempt after its pod is deleted.
 const EARLIER: &str = " (an earlier attempt failed: ";
+/// Suffix of the failure of a table's restore whose last pod has left no result.
+const UNREPORTED: &str = "; if the Job had begun to swap the tables, they can lack foreign keys and triggers until you run \
+    the same command again";
 
 /// Everything that a Job needs from its cluster.
 pub(super) struct Context<'a> {
@@ -94,6 +97,11 @@ impl Attempt {
         !self.has_started && since.is_some_and(|since| now.duration_since(since.0) > START_TIMEOUT)
     }
 
+    /// Checks whether the program has written its result, which it cannot if it is killed.
+    fn has_reported(&self) -> bool {
+        self.ended.as_ref().is_some_and(|text| serde_json::from_str::<BackupResult>(text).is_ok())
+    }
+
     fn result(&self) -> Option<BackupResult> {
         let text = self.ended.as_ref()?;
         let crashed = |_| BackupResult { backup: Err(format!("the container ended: {}", text.trim())), test: None };
@@ -125,7 +133,7 @@ pub(super) async fn advance(
     (status.phase, status.message) = match &job {
         Some(job) if pods::is_owned(job, &backup) => {
             keep_job = matches!(outcome(job), Outcome::Failed(_));
-            Box::pin(observe(client, job, context.ok(), &mut status, &mut failed_pods)).await?
+            Box::pin(observe(client, (job, &backup), context.ok(), &mut status, &mut failed_pods)).await?
         }
         Some(_) => (BackupPhase::Failed, format!("Job {name} exists and does not belong to this backup")),
         None if phase(&backup) == BackupPhase::Running => (BackupPhase::Failed, format!("Job {name} was deleted")),
@@ -247,7 +255,7 @@ async fn job(client: &Client, backup: &MysqlBackup, task: &Task, context: &Conte
 /// Job's result to `status`. Adds the pods of earlier attempts to `failed_pods`.
 async fn observe(
     client: &Client,
-    job: &Job,
+    (job, backup): (&Job, &MysqlBackup),
     context: Option<&Context<'_>>,
     status: &mut MysqlBackupStatus,
     failed_pods: &mut Vec<String>,
@@ -257,8 +265,9 @@ async fn observe(
     let mut attempts = call("list the backup's pods", list_selected(&api, &selector, |pod| Attempt::of(&pod))).await?;
     attempts.sort_by_key(|attempt| attempt.created.clone());
     let result = attempts.iter().rev().find_map(Attempt::result);
-    if let Some(ended) = conclude(&outcome(job), result.as_ref(), status) {
-        return Ok(ended);
+    if let Some((phase, message)) = conclude(&outcome(job), result.as_ref(), status) {
+        let is_unreported = backup.spec.restore_only.is_some() && !attempts.last().is_some_and(Attempt::has_reported);
+        return Ok((phase, if is_unreported { format!("{message}{UNREPORTED}") } else { message }));
     }
     let newest = attempts.pop().unwrap_or_default();
     if newest.is_stuck(Timestamp::now()) {
@@ -335,6 +344,14 @@ mod tests {
         {
             assert_eq!(conclude(job, ended), (Some(BackupPhase::Failed), None));
         }
+    }
+
+    #[test]
+    fn killed_pod_has_not_reported() {
+        let has_reported =
+            |ended: Option<&str>| Attempt { ended: ended.map(Into::into), ..Attempt::default() }.has_reported();
+        assert!(has_reported(Some(r#"{"backup":{"Err":"the pod was stopped"},"test":null}"#)));
+        assert!(!has_reported(Some("OOMKilled")) && !has_reported(None));
     }
 
     #[test]

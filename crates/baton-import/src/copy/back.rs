@@ -8,6 +8,9 @@
 //! Part::check -> Part::stage -> Staged::fill -> Staged::publish -> Staged::complete
 //!                                    ^--------- after a failover ---------'
 //! ```
+//!
+//! The first statement of a swap writes the [`Staged`] restore to a journal in [`STAGING`]. A server that has applied any
+//! part of the swap therefore has the journal, and another Job can continue with `Staged::interrupted` and `Staged::complete`.
 
 mod fill;
 mod publish;
@@ -16,6 +19,7 @@ mod swap;
 use baton_core::model::observation::{FilterKind, Filters};
 use baton_mysql::local::Login;
 use regex::Regex;
+use serde::{Deserialize, Serialize};
 
 use self::swap::Swap;
 pub use self::{fill::Filled, publish::Report};
@@ -48,10 +52,17 @@ pub struct Part<'a> {
 }
 
 /// The tables of a `Part` on the restored server, and the state of their copy.
-#[derive(Debug)]
-pub struct Staged<'a> {
-    part: Part<'a>,
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Staged {
+    /// The caller's ID of the restore.
+    pub request: String,
+    // The fields of the `Part`.
+    database: String,
+    table: Option<String>,
+    into: String,
+    keep_replaced_in: Option<String>,
     /// The tables in [`STAGING`], with only the foreign keys among them.
+    #[serde(skip)]
     tables: Vec<Table>,
     /// The foreign keys from and to the tables, under the names in the backup.
     keys: Vec<ForeignKey>,
@@ -62,11 +73,12 @@ pub struct Staged<'a> {
     /// Whether a server of the cluster has `innodb_strict_mode`.
     is_strict: bool,
     /// The swap that may have begun.
+    #[serde(skip)]
     swap: Option<Swap>,
     /// Number of the rows in that swap.
     rows: u64,
     /// The reason why that swap puts the tables beside those that they should replace.
-    refusal: Option<Error>,
+    refusal: Option<String>,
     /// The keys and triggers that the application had to do without after an interrupted swap.
     lapsed: Vec<String>,
 }
@@ -105,15 +117,62 @@ async fn only(connection: &mut Connection, database: &str) -> Result<Selection> 
     Ok(Selection::without(all.iter().map(|it| it.text(0)).filter(|other| other != database)))
 }
 
-/// Removes the tables of an unfinished copy from the primary.
+/// Removes the tables of an unfinished copy from the primary, and returns true. If a swap has begun, it only gives the
+/// application its keys and triggers back, leaves the journal for the next Job, and returns false.
 ///
 /// # Errors
 /// A statement fails.
-pub async fn clean_up(primary: &Source) -> Result<()> {
+pub async fn clean_up(primary: &Source) -> Result<bool> {
     let mut primary = connect(primary, true).await?;
-    drop_staging(&mut primary).await?;
+    let Some((mut staged, swap)) = read_journal(&mut primary).await? else {
+        drop_staging(&mut primary).await?;
+        primary.close().await;
+        return Ok(true);
+    };
+    primary.execute(STAGE, back::prepare(staged.is_strict)).await?;
+    let has_arrived = swap.has_arrived(&mut primary).await?;
+    let repaired = Box::pin(swap.lock_and_repair(&mut primary, has_arrived)).await?;
+    staged.lapsed.extend(repaired.created);
+    primary.execute(STAGE, staged.write_journal(&swap)?).await?;
     primary.close().await;
-    Ok(())
+    Ok(false)
+}
+
+async fn read_journal(primary: &mut Connection) -> Result<Option<(Staged, Swap)>> {
+    if primary.rows(STAGE, &back::find_tables(STAGING, Some(back::JOURNAL))).await?.is_empty() {
+        return Ok(None);
+    }
+    let Some(row) = primary.rows(STAGE, &back::read_journal()).await?.pop() else { return Ok(None) };
+    serde_json::from_slice(row.bytes(0)).map(Some).map_err(|error| {
+        obstacle(format!(
+            "failed to read the journal of an interrupted restore: {error}; check the foreign keys and triggers of its tables, \
+             and drop the database {STAGING}"
+        ))
+    })
+}
+
+impl Staged {
+    /// Returns the restore of an earlier Job whose swap has begun. Only [`Self::complete`] can continue it.
+    ///
+    /// # Errors
+    /// A statement fails, or the journal is unreadable.
+    pub async fn interrupted(primary: &Source) -> Result<Option<Self>> {
+        let mut primary = connect(primary, true).await?;
+        let journal = read_journal(&mut primary).await?;
+        primary.close().await;
+        Ok(journal.map(|(staged, swap)| Self { swap: Some(swap), ..staged }))
+    }
+
+    /// Builds the statement that writes the journal.
+    fn write_journal(&self, swap: &Swap) -> Result<String> {
+        let state = serde_json::to_string(&(self, swap));
+        Ok(back::write_journal(&state.map_err(|error| obstacle(format!("failed to encode the journal: {error}")))?))
+    }
+
+    fn part(&self) -> Part<'_> {
+        let (table, keep_replaced_in) = (self.table.as_deref(), self.keep_replaced_in.as_deref());
+        Part { database: &self.database, table, into: &self.into, keep_replaced_in }
+    }
 }
 
 /// Checks whether one of `servers` has `innodb_strict_mode`, or does not report it.
@@ -143,7 +202,7 @@ fn covers(kind: FilterKind, rule: &str, database: &str) -> bool {
     }
 }
 
-impl<'a> Part<'a> {
+impl Part<'_> {
     /// Checks that the filters of `server` treat all databases that the restore can write to alike.
     ///
     /// # Errors
@@ -171,7 +230,8 @@ impl<'a> Part<'a> {
         format!("{}_restored", self.database)
     }
 
-    /// Checks that the names are allowed and free, and that the account can write, before a long restore begins.
+    /// Checks that the names are allowed and free, and that the account can write, before a long restore begins. It drops
+    /// an unfinished copy, so `Staged::interrupted` must come first.
     ///
     /// # Errors
     /// One of those does not hold.
@@ -190,8 +250,8 @@ impl<'a> Part<'a> {
         if !taken.is_empty() {
             let fix = match self.keep_replaced_in {
                 Some(_) => {
-                    "if an earlier restore or an interrupted attempt of this one has replaced the table, that is the only \
-                     copy of its newer rows; otherwise name another database with --keep-replaced-in"
+                    "if a restore has replaced the table, that is the only copy of its newer rows; to replace it again, name \
+                     another database with --keep-replaced-in"
                 }
                 None => "restore into another database, or use --replace",
             };
@@ -207,7 +267,7 @@ impl<'a> Part<'a> {
     ///
     /// # Errors
     /// The server lacks the table or the database.
-    pub async fn stage(self, restored: &Login, servers: &[Source]) -> Result<Staged<'a>> {
+    pub async fn stage(self, restored: &Login, servers: &[Source], request: String) -> Result<Staged> {
         let mut local = Endpoint::Local(restored).connect().await?;
         // The backup can be from the time of another restore.
         local.batch(STAGE, &[target::prepare(local.version), back::drop_staging()]).await?;
@@ -229,9 +289,13 @@ impl<'a> Part<'a> {
         let selection = only(&mut local, STAGING).await?;
         let tables = read::tables(&mut local, &selection).await?;
         local.close().await;
-        let (part, is_strict, lapsed) = (self, is_strict(servers).await, Vec::new());
+        let is_strict = is_strict(servers).await;
         Ok(Staged {
-            part,
+            request,
+            database: self.database.to_owned(),
+            table: self.table.map(str::to_owned),
+            into: self.into.to_owned(),
+            keep_replaced_in: self.keep_replaced_in.map(str::to_owned),
             tables,
             keys,
             triggers,
@@ -241,7 +305,7 @@ impl<'a> Part<'a> {
             swap: None,
             rows: 0,
             refusal: None,
-            lapsed,
+            lapsed: Vec::new(),
         })
     }
 

@@ -6,6 +6,8 @@ use baton_mysql::dialect::identifier;
 use super::{join, literal, qualified};
 use crate::catalog::{ForeignKey, TableName};
 
+/// The table in [`STAGING`] that has one row once a swap has begun.
+pub(crate) const JOURNAL: &str = "baton_restore_journal";
 /// Selects 1 if the server's appliers can refuse a definition that InnoDB would otherwise adjust.
 pub(crate) const IS_STRICT: &str = "SELECT @@global.innodb_strict_mode";
 /// Returns 1 once the session holds the lock.
@@ -36,6 +38,22 @@ pub(crate) fn find_database(name: &str) -> String {
 
 pub(crate) fn drop_staging() -> String {
     format!("DROP DATABASE IF EXISTS {}", identifier(STAGING))
+}
+
+pub(crate) fn journal() -> TableName {
+    TableName { database: STAGING.to_owned(), name: JOURNAL.to_owned() }
+}
+
+pub(crate) fn create_journal() -> String {
+    format!("CREATE TABLE {} (id INT PRIMARY KEY, state LONGBLOB NOT NULL) ENGINE = InnoDB", qualified(&journal()))
+}
+
+pub(crate) fn write_journal(state: &str) -> String {
+    format!("REPLACE INTO {} VALUES (1, {})", qualified(&journal()), literal(state))
+}
+
+pub(crate) fn read_journal() -> String {
+    format!("SELECT state FROM {}", qualified(&journal()))
 }
 
 /// Lists a table or view, or with `None` all in the database.
@@ -139,8 +157,11 @@ fn not_null(columns: &[String]) -> String {
     Vec::from_iter(columns.iter().map(|column| format!("{} IS NOT NULL", identifier(column)))).join(" AND ")
 }
 
-/// Counts the rows that lack a parent if `child` and `parent` take the places of the key's tables, within `limit_ms` unless
-/// that is 0. Values that lack one in the key's own tables count only if both arguments are those tables.
+/// Counts the orphans of `key`: the rows of `child` that refer to no row of `parent`. The query fails after `limit_ms`, or
+/// never if that is 0.
+///
+/// Each of the two tables is either the key's own, or the copy that will replace it. If one is a copy, the query counts only
+/// the orphans that the replacement would add. An application that uses `foreign_key_checks = 0` can already have others.
 ///
 /// `LOCK TABLES` would need a lock for each alias, so the query has none.
 pub(crate) fn count_orphans(key: &ForeignKey, (child, parent): (&TableName, &TableName), limit_ms: u64) -> String {

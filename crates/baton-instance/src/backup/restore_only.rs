@@ -30,17 +30,61 @@ pub(super) async fn run(job: &Job<'_>, wanted: &PartialRestore, outcome: &mut Ou
     let (table, keep_replaced_in) = (wanted.table.as_deref(), wanted.keep_replaced_in.as_deref());
     let part = Part { database: &wanted.database, table, into: &wanted.into, keep_replaced_in };
     job.manager.progress.step("checking the primary");
-    let checked = Box::pin(part.check(&writable_primary(job).await?)).await;
-    let filters = job.assignment().sources.filters;
-    let checked = checked.and(filters.iter().try_for_each(|(server, filters)| part.check_filters(server, filters)));
-    checked.map_err(|error| Kind::InvalidSettings.error(error.message))?;
+    let request = format!("{} {wanted:?}", job.order.name);
+    let primary = writable_primary(job).await?;
+    let interrupted = Box::pin(check(job, part, &primary)).await;
+    let interrupted = interrupted.map_err(|error| Kind::InvalidSettings.error(error.message))?;
     job.manager.progress.step("reading the repository");
     let (plan, moment) = Box::pin(plan(job, wanted)).await?;
-    let backup = assemble::unpack(job.manager, &job.repository, &plan.backup.id, job.version).await?;
-    let restored = Box::pin(restore(job, part, (&backup, &plan))).await;
+    let restored = match interrupted {
+        Some(mut staged) => Box::pin(resume(job, &mut staged, &request)).await,
+        None => {
+            let backup = assemble::unpack(job.manager, &job.repository, &plan.backup.id, job.version).await?;
+            Box::pin(restore(job, (part, request), (&backup, &plan))).await
+        }
+    };
     let inexact = plan.inexact_after.map(|time| format!("warning: the archive may lack changes after {time}"));
     *outcome = Some(restored.map(|notes| describe([moment].into_iter().chain(notes).chain(inexact).collect())));
     Ok(plan.backup)
+}
+
+/// Returns the restore that an earlier Job has left in the middle of its swap, or else checks that `part` can be restored.
+async fn check(job: &Job<'_>, part: Part<'_>, primary: &Source) -> baton_import::Result<Option<Box<Staged>>> {
+    if let Some(staged) = Box::pin(Staged::interrupted(primary)).await? {
+        return Ok(Some(Box::new(staged)));
+    }
+    Box::pin(part.check(primary)).await?;
+    let filters = job.assignment().sources.filters;
+    filters.iter().try_for_each(|(server, filters)| part.check_filters(server, filters)).map(|()| None)
+}
+
+/// Completes an interrupted restore instead of this one. That is a success only if it was an attempt of the same `request`.
+async fn resume(job: &Job<'_>, staged: &mut Staged, request: &str) -> std::result::Result<Vec<String>, String> {
+    job.manager.progress.step("completing an interrupted restore");
+    let Some(report) = Box::pin(complete(job, staged)).await? else {
+        return Err(with_lapse(
+            staged,
+            "a restore was interrupted before it moved its tables, so restore again".to_owned(),
+        ));
+    };
+    let result = conclude(report);
+    if staged.request == request {
+        return result;
+    }
+    let result = result.map_or_else(|failure| failure, |notes| notes.join("; "));
+    Err(format!("this restore has only completed an interrupted one, so run it again if you still need it: {result}"))
+}
+
+fn conclude(report: Report) -> std::result::Result<Vec<String>, String> {
+    match report.failure {
+        None => Ok(report.notes),
+        Some(failure) => Err(format!("{failure}; {}", report.notes.join("; "))),
+    }
+}
+
+/// Adds what the application had to do without to the `error` of a restore that has moved no table.
+fn with_lapse(staged: &Staged, error: String) -> String {
+    staged.lapse().map(|lapse| format!("{error}; the old tables are in place, but {lapse}")).unwrap_or(error)
 }
 
 /// Logs the notes, and joins them with the warnings first, because a long result is cut.
@@ -53,7 +97,7 @@ fn describe(mut notes: Vec<String>) -> String {
 /// Replays the archive on the unpacked backup, and copies the tables. Returns notes for the user.
 async fn restore(
     job: &Job<'_>,
-    part: Part<'_>,
+    (part, request): (Part<'_>, String),
     (backup, plan): (&Backup, &Plan),
 ) -> std::result::Result<Vec<String>, String> {
     let mut assembly = Assembly::new(job.manager, backup, job.version);
@@ -63,7 +107,7 @@ async fn restore(
         let converted = engines.finish(&mut server).await.map_err(|error| error.message)?;
         let sources = job.assignment().sources;
         let servers = Vec::from_iter(sources.primary.iter().chain(&sources.replicas).filter_map(|it| it.login().ok()));
-        let mut staged = Box::pin(part.stage(&server.login, &servers)).await.map_err(|error| error.message)?;
+        let mut staged = Box::pin(part.stage(&server.login, &servers, request)).await.map_err(|error| error.message)?;
         let notes = Box::pin(copy(job, &mut staged, &server.login)).await?;
         let own = converted.into_iter().filter(|note| note.contains(&format!("`{}`.", part.database)));
         Ok(notes.into_iter().chain(own).collect())
@@ -99,24 +143,18 @@ async fn writable_primary(job: &Job<'_>) -> Result<Source> {
     primary(&job.assignment())
 }
 
-async fn copy(job: &Job<'_>, staged: &mut Staged<'_>, login: &Login) -> std::result::Result<Vec<String>, String> {
+async fn copy(job: &Job<'_>, staged: &mut Staged, login: &Login) -> std::result::Result<Vec<String>, String> {
     let mut attempts = 1..ATTEMPTS;
     loop {
         let primary = writable_primary(job).await.map_err(|error| error.message)?;
         let copied = Box::pin(copy_once(job, staged, login, &primary)).await;
-        if let Some(Report { notes, failure }) = Box::pin(complete(job, staged)).await? {
-            return match failure {
-                None => Ok(notes),
-                Some(failure) => Err(format!("{failure}; {}", notes.join("; "))),
-            };
+        if let Some(report) = Box::pin(complete(job, staged)).await? {
+            return conclude(report);
         }
         let is_transient = copied.as_ref().err().is_none_or(Error::is_transient);
         let error = copied.map_or_else(|error| error.message, |()| "a failover has lost the tables".to_owned());
         if !is_transient || attempts.next().is_none() {
-            return Err(staged
-                .lapse()
-                .map(|lapse| format!("{error}; the old tables are in place, but {lapse}"))
-                .unwrap_or(error));
+            return Err(with_lapse(staged, error));
         }
         tracing::warn!(error, "failed to copy the tables; starting again");
         sleep(RETRY).await;
@@ -124,12 +162,7 @@ async fn copy(job: &Job<'_>, staged: &mut Staged<'_>, login: &Login) -> std::res
 }
 
 /// A full volume stops only the rows. Moving the tables to their place takes no room.
-async fn copy_once(
-    job: &Job<'_>,
-    staged: &mut Staged<'_>,
-    login: &Login,
-    primary: &Source,
-) -> baton_import::Result<()> {
+async fn copy_once(job: &Job<'_>, staged: &mut Staged, login: &Login, primary: &Source) -> baton_import::Result<()> {
     let progress = &job.manager.progress;
     progress.step("copying the tables to the primary");
     let report = |it: baton_import::Progress| progress.set(it.rows, it.estimated_rows.max(it.rows + 1));
@@ -156,10 +189,11 @@ async fn lack_of_room(job: &Job<'_>) -> String {
 }
 
 /// A fence confirms the waiting commits of Baton's own account, so only the primary that is writable now shows the outcome.
-async fn complete(job: &Job<'_>, staged: &mut Staged<'_>) -> std::result::Result<Option<Report>, String> {
+async fn complete(job: &Job<'_>, staged: &mut Staged) -> std::result::Result<Option<Report>, String> {
     let unknown = |error: String| {
         format!(
-            "the tables may be in place, but Baton failed to confirm that: {error}; check their foreign keys and triggers"
+            "the tables may be in place, but Baton failed to confirm that: {error}; if that happens again, check their \
+             foreign keys and triggers, and drop the database {RESTORE_STAGING}"
         )
     };
     let mut attempts = 1..ATTEMPTS;
@@ -174,10 +208,13 @@ async fn complete(job: &Job<'_>, staged: &mut Staged<'_>) -> std::result::Result
     Ok(None)
 }
 
-/// Drops an unfinished copy from the primary, or else adds a warning to `error`.
+/// Drops an unfinished copy from the primary, or else adds to `error` what the user should do.
 pub(super) async fn clean_up(assignment: &Assignment, error: &mut String) {
     let cleaned = async { Box::pin(baton_import::clean_up(&primary(assignment).ok()?)).await.ok() };
-    if timeout(CLEAN_UP, cleaned).await.ok().flatten().is_none() {
-        *error = format!("{error}; drop the database {RESTORE_STAGING} if it exists");
+    if timeout(CLEAN_UP, cleaned).await.ok().flatten() != Some(true) {
+        *error = format!(
+            "{error}; run the same command again: it completes an interrupted swap, whose tables can lack foreign keys and \
+             triggers, and drops the database {RESTORE_STAGING}"
+        );
     }
 }

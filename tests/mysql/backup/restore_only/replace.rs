@@ -5,6 +5,7 @@ use std::cell::Cell;
 use baton::{
     backup::plan::Target,
     testing::{
+        process::Signal,
         series::Series,
         servers::{Account, Server},
         wait::until,
@@ -143,6 +144,67 @@ async fn orphans_and_changed_columns_leave_the_copy_beside_the_table() {
 }
 
 #[tokio::test]
+async fn narrowed_column_leaves_the_copy_beside_the_table() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    let (archiver, primary) = (lab.protect().await, lab.primary());
+    let table = "CREATE DATABASE shop; CREATE TABLE shop.notes (id INT PRIMARY KEY, note VARCHAR(9)); \
+        INSERT INTO shop.notes VALUES (1, 'too long')";
+    primary.query(table).await.unwrap();
+    let before = Target::Time(Timestamp::now());
+    primary.query("UPDATE shop.notes SET note = 'x'; ALTER TABLE shop.notes MODIFY note VARCHAR(3)").await.unwrap();
+    archiver.catches_up(&lab).await;
+    let error = lab.brings_back(&flag(Some("notes"), before)).await.unwrap_err();
+    assert!(error.starts_with("nothing was replaced: the restored rows do not fit"), "{error}");
+    assert_eq!(primary.value("SELECT note FROM shop.notes").await.unwrap(), "x");
+    assert_eq!(primary.value("SELECT note FROM shop_restored.notes").await.unwrap(), "too long");
+}
+
+/// Stops a Job between its swap and its report.
+async fn stop_after_the_swap(lab: &Lab, flag: &str) {
+    let (mut job, mut holder) = held(lab, flag, "TABLE shop.orders").await;
+    let waiter_after = async |id: u64| {
+        let query = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE STATE = 'User lock' AND ID > {id}");
+        let find = async || lab.primary().query(&query).await.unwrap().pop()?.get::<u64, _>(0);
+        until("a wait for the lock of restores", find).await
+    };
+    // The Job releases this lock after the swap, and asks for it again to confirm the result.
+    let mut rival = lab.primary().connect(Account::Baton).await.unwrap();
+    let swap = async {
+        let id = waiter_after(0).await;
+        holder.query_drop("COMMIT").await.unwrap();
+        id
+    };
+    let (locked, rival_id) = tokio::join!(rival.query_drop("DO GET_LOCK('baton.restore', 60)"), swap);
+    locked.unwrap();
+    let confirming = waiter_after(rival_id).await;
+    job.process.signal(Signal::Terminate).unwrap();
+    // The next session is that of the Job's clean-up.
+    waiter_after(confirming).await;
+    rival.disconnect().await.unwrap();
+    let error = job.result(lab).await.backup.unwrap_err();
+    assert!(error.starts_with("the pod was stopped; run the same command again"), "{error}");
+}
+
+#[tokio::test]
+async fn retry_of_a_job_that_stopped_after_the_swap_succeeds() {
+    let (lab, _archiver, before) = damaged().await;
+    let (arguments, expected) = (flag(Some("orders"), before), definitions(lab.primary()).await);
+    stop_after_the_swap(&lab, &arguments).await;
+    let message = lab.brings_back(&arguments).await.unwrap();
+    assert!(message.contains("restored shop.orders with 2 rows"), "{message}");
+    assert_eq!(definitions(lab.primary()).await, expected);
+    assert_eq!(lab.primary().value(&format!("{TOTALS}shop_replaced.orders")).await.unwrap(), "0,0");
+}
+
+#[tokio::test]
+async fn restore_does_not_take_the_success_of_another_for_its_own() {
+    let (lab, _archiver, before) = damaged().await;
+    stop_after_the_swap(&lab, &flag(Some("orders"), before.clone())).await;
+    let error = lab.brings_back(&flag(Some("customers"), before)).await.unwrap_err();
+    assert!(error.contains("only completed an interrupted one") && error.contains("restored shop.orders"), "{error}");
+}
+
+#[tokio::test]
 async fn database_is_replaced_and_gets_its_dropped_tables_back() {
     let (lab, _archiver, before) = damaged().await;
     let expected = definitions(lab.primary()).await;
@@ -162,18 +224,29 @@ async fn database_is_replaced_and_gets_its_dropped_tables_back() {
 
 #[tokio::test]
 async fn failover_just_before_the_rename_loses_no_key_and_no_trigger() {
-    failover_within_the_swap("SQL_BEFORE_GTIDS").await;
+    failover_within_the_swap("SQL_BEFORE_GTIDS", false).await;
 }
 
 #[tokio::test]
 async fn failover_just_after_the_rename_loses_no_key_and_no_trigger() {
-    failover_within_the_swap("SQL_AFTER_GTIDS").await;
+    failover_within_the_swap("SQL_AFTER_GTIDS", false).await;
 }
 
-async fn failover_within_the_swap(condition: &str) {
+#[tokio::test]
+async fn next_job_repairs_a_swap_that_a_failover_and_a_kill_cut_before_the_rename() {
+    failover_within_the_swap("SQL_BEFORE_GTIDS", true).await;
+}
+
+#[tokio::test]
+async fn next_job_repairs_a_swap_that_a_failover_and_a_kill_cut_after_the_rename() {
+    failover_within_the_swap("SQL_AFTER_GTIDS", true).await;
+}
+
+async fn failover_within_the_swap(condition: &str, kills_job: bool) {
     let (mut lab, _archiver, before) = damaged().await;
     let expected = definitions(lab.primary()).await;
-    let (mut job, mut holder) = held(&lab, &flag(Some("orders"), before), "TABLE shop.orders").await;
+    let arguments = flag(Some("orders"), before);
+    let (mut job, mut holder) = held(&lab, &arguments, "TABLE shop.orders").await;
     lab.assignment.sources.primary = None;
     job.assign::<String>(&lab).await;
     let (old, new) = (&lab.topology.servers[0], &lab.topology.servers[1]);
@@ -193,13 +266,20 @@ async fn failover_within_the_swap(condition: &str) {
     until("the applier's stop", async || (new.value(applier).await.unwrap() == "OFF").then_some(())).await;
     new.query("STOP REPLICA; RESET REPLICA ALL; SET GLOBAL read_only = OFF").await.unwrap();
     lab.assignment.sources.primary = lab.assignment.sources.replicas.pop();
+    if kills_job {
+        job.process.signal(Signal::Kill).unwrap();
+        job = lab.job(&[&arguments]);
+    }
 
     let error = job.result(&lab).await.test.unwrap().unwrap_err();
-    assert!(
-        error.starts_with("the tables are in place, but an interrupted swap left them without foreign key"),
-        "{error}"
-    );
+    assert!(error.contains("tables are in place, but an interrupted swap left them without foreign key"), "{error}");
     assert_eq!(definitions(new).await, expected);
+    if kills_job && condition == "SQL_BEFORE_GTIDS" {
+        assert!(error.contains("the old tables are in place"), "{error}");
+        assert_eq!(new.value(&format!("{TOTALS}shop.orders")).await.unwrap(), "0,0");
+        return;
+    }
+    assert!(error.starts_with("the tables are in place"), "{error}");
     assert_eq!(new.value(&format!("{TOTALS}shop.orders")).await.unwrap(), "10,20");
     assert_eq!(new.value(&format!("{TOTALS}shop_replaced.orders")).await.unwrap(), "0,0");
 }

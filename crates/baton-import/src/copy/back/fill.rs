@@ -31,7 +31,7 @@ pub struct Filled {
     pub(super) rows: u64,
 }
 
-impl Staged<'_> {
+impl Staged {
     /// Copies the tables to the primary, where no client uses them yet. After an error, or if the future is dropped, the
     /// call can be repeated, and `clean_up` removes what it has written.
     ///
@@ -43,12 +43,34 @@ impl Staged<'_> {
         primary: &Source,
         progress: impl Fn(Progress) + Send + Sync,
     ) -> Result<Filled> {
-        let (mut local, mut primary) =
-            (Endpoint::Local(restored).connect().await?, connect(primary, self.is_strict).await?);
-        drop_staging(&mut primary).await?;
-        let live = self.read_live(&mut primary).await?;
+        let mut connection = connect(primary, self.is_strict).await?;
+        let live = self.read_live(&mut connection).await?;
         let live = self.require_same_columns(&live).map(|()| live);
-        primary.batch(STAGE, &[back::create_database(STAGING, &self.collation), target::use_database(STAGING)]).await?;
+        let is_replacing = live.as_ref().is_ok_and(|live| !live.is_empty());
+        match Box::pin(self.load(restored, connection, live, &progress)).await {
+            // A narrower column or a new constraint shows only in the rows. The backup's definitions fit them.
+            Err(error) if is_replacing && !error.is_transient() => {
+                let refusal = obstacle(format!("the restored rows do not fit the current definition: {error}"));
+                let connection = connect(primary, self.is_strict).await?;
+                Box::pin(self.load(restored, connection, Err(refusal), &progress)).await
+            }
+            filled => filled,
+        }
+    }
+
+    /// Creates the tables, with their definitions in `live` or else in the backup, and copies the rows.
+    async fn load(
+        &self,
+        restored: &Login,
+        mut primary: Connection,
+        live: Result<Vec<Table>>,
+        progress: &(dyn Fn(Progress) + Sync),
+    ) -> Result<Filled> {
+        let mut local = Endpoint::Local(restored).connect().await?;
+        drop_staging(&mut primary).await?;
+        let statements =
+            [back::create_database(STAGING, &self.collation), target::use_database(STAGING), back::create_journal()];
+        primary.batch(STAGE, &statements).await?;
         let mut statistics = Vec::new();
         for table in &self.tables {
             // A replacement keeps the indexes, constraints and options that the table has got since the backup.
@@ -59,12 +81,8 @@ impl Staged<'_> {
             create(&mut primary, &model).await?;
             statistics.extend(target::analyze(&model));
         }
-        let reporter = Reporter::new(&progress);
-        let copied = Box::pin(copy_rows(&mut local, &mut primary, &self.tables, &reporter)).await;
-        copied.map_err(|error| match live.as_ref().is_ok_and(|live| !live.is_empty()) {
-            true => error.with_fix("if the rows do not fit the table's current definition, restore without --replace"),
-            false => error,
-        })?;
+        let reporter = Reporter::new(progress);
+        Box::pin(copy_rows(&mut local, &mut primary, &self.tables, &reporter)).await?;
         primary.batch(Action::new("compute the statistics", SCAN), &statistics).await?;
         local.close().await;
         Ok(Filled { primary, live, rows: reporter.update(|_| {}).rows })
@@ -72,18 +90,18 @@ impl Staged<'_> {
 
     /// Returns the tables that the restore should replace.
     async fn read_live(&self, primary: &mut Connection) -> Result<Vec<Table>> {
-        if self.part.keep_replaced_in.is_none() {
+        if self.keep_replaced_in.is_none() {
             return Ok(Vec::new());
         }
-        let selection = only(primary, self.part.into).await?;
+        let selection = only(primary, &self.into).await?;
         let mut live = read::tables(primary, &selection).await?;
-        live.retain(|it| self.tables.iter().any(|table| within(self.part.into, &table.name) == it.name));
+        live.retain(|it| self.tables.iter().any(|table| within(&self.into, &table.name) == it.name));
         read::add_histograms(primary, &mut live).await?;
         Ok(live)
     }
 
     fn require_same_columns(&self, live: &[Table]) -> Result<()> {
-        let moved = self.tables.iter().map(|it| Table { name: within(self.part.into, &it.name), ..it.clone() });
+        let moved = self.tables.iter().map(|it| Table { name: within(&self.into, &it.name), ..it.clone() });
         let (_, mut changed) = match_tables(moved.collect(), live);
         changed.retain(|(_, difference)| *difference == Difference::Columns);
         if changed.is_empty() {
@@ -141,17 +159,13 @@ async fn copy_rows(
             rows::write(primary, piece.table, inbox, reporter)
         )?;
         if !compare_piece(local, primary, &piece, false).await?.equal {
-            let cause = match loaded.has_typed_json {
+            let hint = match loaded.has_typed_json {
                 true => {
-                    "a column has changed, or a JSON value has a time or a binary string that SQL cannot build again"
+                    "; if its JSON has a time or a binary string that SQL cannot build, restore a copy of the cluster"
                 }
-                false => "a column may have changed",
+                false => "",
             };
-            return Err(obstacle(format!(
-                "the primary has stored other values in {}: {cause}; restore into another database, or restore a copy of \
-                 the cluster",
-                piece.table.name.name
-            )));
+            return Err(obstacle(format!("the primary has stored other values in {}{hint}", piece.table.name.name)));
         }
         queue.finish(local, &piece, loaded.rows).await?;
     }

@@ -26,7 +26,7 @@ pub struct Report {
     pub failure: Option<String>,
 }
 
-impl Staged<'_> {
+impl Staged {
     /// Moves the tables to their place. If they cannot replace the tables in use, it moves them to `DATABASE_restored`,
     /// so that the user can merge the rows. [`Self::complete`] must follow, even after an error.
     ///
@@ -35,21 +35,22 @@ impl Staged<'_> {
     pub async fn publish(&mut self, filled: Filled) -> Result<()> {
         let Filled { mut primary, live, rows } = filled;
         let locked = match live {
-            Ok(live) => Box::pin(self.lock(&mut primary, self.part.into, &live)).await,
+            Ok(live) => Box::pin(self.lock(&mut primary, &self.into, &live)).await,
             Err(refusal) => Err(refusal),
         };
         (self.rows, self.refusal) = (rows, None);
         let (swap, locked) = match locked {
-            Err(refusal) if self.part.keep_replaced_in.is_some() && !refusal.is_transient() => {
-                let beside = Box::pin(self.lock(&mut primary, &self.part.beside(), &[])).await;
+            Err(refusal) if self.keep_replaced_in.is_some() && !refusal.is_transient() => {
+                let beside = Box::pin(self.lock(&mut primary, &self.part().beside(), &[])).await;
                 let both = |error| obstacle(format!("nothing was replaced: {refusal}; the copy is dropped: {error}"));
                 let beside = beside.map_err(both)?;
-                self.refusal = Some(refusal);
+                self.refusal = Some(refusal.message);
                 beside
             }
             locked => locked?,
         };
-        Box::pin(self.swap.insert(swap).execute(&mut primary, locked)).await?;
+        let journal = self.write_journal(&swap)?;
+        Box::pin(self.swap.insert(swap).execute(&mut primary, journal, locked)).await?;
         primary.close().await;
         Ok(())
     }
@@ -59,14 +60,14 @@ impl Staged<'_> {
         let names = Vec::from_iter(self.tables.iter().map(|table| within(database, &table.name)));
         let replaced = Vec::from_iter(live.iter().map(|table| table.name.clone()));
         let is_new = |name: &TableName| names.contains(name) && !replaced.contains(name);
-        let existing = primary.rows(STAGE, &back::find_tables(database, self.part.table)).await?;
+        let existing = primary.rows(STAGE, &back::find_tables(database, self.part().table)).await?;
         let taken = list(existing.iter().map(read::name).filter(is_new));
         if !taken.is_empty() {
             return Err(obstacle(format!("the cluster already has {taken}")));
         }
         // The text of a trigger can name the original database, so it returns only to that.
         let returning = Vec::from_iter(self.triggers.iter().filter(|it| is_new(&it.table)).cloned());
-        let kept_in = self.part.keep_replaced_in.filter(|_| !live.is_empty());
+        let kept_in = self.part().keep_replaced_in.filter(|_| !live.is_empty());
         let swap = Box::pin(Swap::plan(primary, names, (replaced, kept_in.unwrap_or_default()), returning)).await?;
         for name in [Some(database), kept_in].into_iter().flatten() {
             // Even with `IF NOT EXISTS`, the statement waits for the database's open transactions, and blocks new ones.
@@ -97,6 +98,7 @@ impl Staged<'_> {
         self.lapsed.append(&mut repaired.created);
         if !has_arrived {
             repaired.errors.into_iter().next().map_or(Ok(()), Err)?;
+            drop_staging(&mut primary).await?;
             primary.close().await;
             self.swap = None;
             return Ok(None);
@@ -125,18 +127,18 @@ impl Staged<'_> {
     pub fn lapse(&self) -> Option<String> {
         let names = Some(list(&self.lapsed)).filter(|names| !names.is_empty())?;
         Some(format!(
-            "an interrupted swap left them without {names} for a moment, so check the rows that were written just after it"
+            "an interrupted swap left them without {names} for a while, so check the rows that were written since the swap"
         ))
     }
 
     /// Checks whether the tables get the names that they had in the backup.
     fn is_home(&self, swap: &Swap) -> bool {
-        swap.names.iter().all(|name| name.database == self.part.database)
+        swap.names.iter().all(|name| name.database == self.database)
     }
 
     /// Returns the backup's keys from the tables that replace none to the tables that were not restored.
     fn outside_keys(&self, swap: &Swap) -> impl Iterator<Item = &ForeignKey> {
-        let originals = |names: &[TableName]| Vec::from_iter(names.iter().map(|it| within(self.part.database, it)));
+        let originals = |names: &[TableName]| Vec::from_iter(names.iter().map(|it| within(&self.database, it)));
         let (restored, replaced) = (originals(&swap.names), originals(&swap.replaced));
         self.keys.iter().filter(move |key| !restored.contains(&key.parent) && !replaced.contains(&key.child))
     }

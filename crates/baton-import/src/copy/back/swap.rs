@@ -4,11 +4,12 @@
 //! renames, and creates them again. No row changes, so no trigger fires and nothing cascades. `LOCK TABLES` hides those
 //! steps from the application.
 //!
-//! MySQL commits each step alone. All steps travel in one request, which the server finishes even if the client dies.
-//! A failover can still cut them short, and [`Swap::repair`] then creates what the new primary lacks.
+//! MySQL commits each step alone. All steps travel in one request, so the server does not wait for the client in between.
+//! A failover or a lost connection can still cut them short, and [`Swap::repair`] then creates what the primary lacks.
 
 use std::{collections::BTreeSet, time::Duration};
 
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::{STAGE, obstacle, within};
@@ -35,7 +36,7 @@ const DUPLICATE_KEY_NAME: u16 = 1826;
 const QUERY_TIMEOUT: u16 = 3024;
 
 /// The plan for moving the tables in [`STAGING`] to one database.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Swap {
     /// The names that the tables get.
     pub(super) names: Vec<TableName>,
@@ -52,7 +53,7 @@ pub(super) struct Swap {
 }
 
 /// The foreign keys from and to the replaced tables, and their triggers.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Attached {
     pub(super) keys: Vec<ForeignKey>,
     pub(super) triggers: Vec<Trigger>,
@@ -126,7 +127,8 @@ impl Swap {
     /// Locks the tables, and returns the statements of the swap. `live` has the definitions that the copies were created
     /// with, and `restored` those in the backup. After an error, nothing is locked or changed.
     pub(super) async fn lock(&self, primary: &mut Connection, live: &[Table], restored: &[Table]) -> Result<Locked> {
-        lock(primary, self.staged().chain(self.replaced.clone()).chain(self.neighbors.clone()).collect()).await?;
+        let own = self.staged().chain([back::journal()]);
+        lock(primary, own.chain(self.replaced.clone()).chain(self.neighbors.clone()).collect()).await?;
         let since = Instant::now();
         let checked = async {
             let counters = self.check_unchanged(primary, live, restored).await?;
@@ -198,8 +200,15 @@ impl Swap {
         Ok(all.into_iter().map(String::into_bytes).chain(creations).collect())
     }
 
-    /// Runs the statements, and unlocks the tables. Only [`Self::has_arrived`] shows the outcome after an error.
-    pub(super) async fn execute(&mut self, primary: &mut Connection, locked: Locked) -> Result<()> {
+    /// Runs the statement `journal` and then those of the swap, and unlocks the tables. Only [`Self::has_arrived`] shows the
+    /// outcome after an error.
+    pub(super) async fn execute(
+        &mut self,
+        primary: &mut Connection,
+        journal: String,
+        mut locked: Locked,
+    ) -> Result<()> {
+        locked.statements.insert(0, journal.into_bytes());
         let (keys, triggers) = (&self.attached.keys, &self.attached.triggers);
         let attached = Vec::from_iter(
             keys.iter().map(back::add_foreign_key).chain(triggers.iter().map(|it| it.object.to_string())),
@@ -230,7 +239,12 @@ impl Swap {
         let (tables, triggers) = self.expected(has_arrived);
         let Attached { keys, triggers: present } = Attached::read(primary, tables).await?;
         let has_keys = self.attached.keys.iter().all(|key| keys.iter().any(|it| it.is(key)));
-        if has_keys && triggers.iter().all(|trigger| present.iter().any(|it| it.object.name == trigger.object.name)) {
+        // A trigger that still has the semicolon of the swap's request would be a syntax error in a dump.
+        let has_semicolon = |trigger: &Trigger| trigger.object.definition.ends_with(b";");
+        let is_present = |wanted: &Trigger| {
+            present.iter().any(|it| it.object.name == wanted.object.name && has_semicolon(it) == has_semicolon(wanted))
+        };
+        if has_keys && triggers.into_iter().all(is_present) {
             return Ok(Repaired::default());
         }
         lock(primary, tables.iter().chain(&self.neighbors).cloned().collect()).await?;
