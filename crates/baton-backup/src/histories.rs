@@ -6,6 +6,7 @@ use crate::{
     format::{self, History},
     locate,
     plan::Target,
+    protocol::OwnBackups,
     repository::Repository,
 };
 
@@ -170,6 +171,35 @@ pub async fn lineage(prefix: &Repository, namespace: &str, name: &str) -> Result
         return Err(Kind::TargetUnreachable.error(message));
     }
     Ok(lineage)
+}
+
+/// Checks that a new cluster does not pass over the latest state of an earlier one with its namespace and name. Git
+/// keeps `spec.restore` and `spec.import` long after they have run, and applies them again after a disaster.
+///
+/// `source` is the history that a restore reads, or `None` for an import.
+///
+/// # Errors
+/// A request fails, or that state is in another history than `source`.
+pub async fn require_latest(own: &OwnBackups, source: Option<&str>) -> Result<()> {
+    let OwnBackups { repository, namespace, name, history } = own;
+    let field = if source.is_some() { "restore" } else { "import" };
+    let read = async { lineage(&Repository::open(repository)?, namespace, name).await };
+    let found = Box::pin(read).await.map_err(|error| {
+        error.kind.error(format!(
+            "the repository in spec.backup may have backups of an earlier {namespace}/{name}: {error}; let the first pod \
+             read it, or add spec.backup only after the {field}"
+        ))
+    })?;
+    match found.histories.last() {
+        Some((Opened { id, .. }, _)) if id != history && Some(id.as_str()) != source => {
+            Err(Kind::TargetUnreachable.error(format!(
+                "the repository in spec.backup has the latest data of an earlier {namespace}/{name} in the history {id}, \
+                 which spec.{field} does not read; to get that data, delete the MysqlCluster, and apply it with \
+                 spec.backup.autoRestore and without spec.{field}; to {field} anyway, give spec.backup an unused prefix"
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that no cluster with this name has backups in another namespace.

@@ -274,6 +274,23 @@ pub struct RestoreOrder {
     /// Whether the data is for a standby, which keeps the source's scheduled events for its promotion.
     #[serde(default)]
     pub standby: bool,
+    /// The cluster's own repository, if it has both `spec.restore` and `spec.backup`.
+    #[serde(default)]
+    pub own_backups: Option<OwnBackups>,
+}
+
+/// The repository in `spec.backup` of a new cluster that gets its data from `spec.restore` or `spec.import`.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnBackups {
+    /// The repository.
+    pub repository: Settings,
+    /// Namespace of the cluster.
+    pub namespace: String,
+    /// Name of the cluster.
+    pub name: String,
+    /// ID of the cluster's history, which exists if an import copies its source again.
+    pub history: String,
 }
 
 /// An automatic restore: the cluster restores its latest state if the repository has backups of it.

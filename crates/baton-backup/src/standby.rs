@@ -15,7 +15,7 @@ use baton_mysql::{binlog::follow::Source, dialect::instance::standby::SIGNAL, er
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::repository::Settings;
+use crate::{protocol::OwnBackups, repository::Settings};
 
 /// `POST` with an [`Order`] to an instance manager. Allowed in every phase.
 pub const ORDER: &str = "/standby";
@@ -44,6 +44,8 @@ pub struct Order {
     pub import: Option<Import>,
     /// The cluster's generated accounts.
     pub accounts: Vec<Account>,
+    /// The cluster's own repository. Only the [`COPY`] of an import has it.
+    pub own_backups: Option<OwnBackups>,
 }
 
 /// The place of the source's archive.

@@ -2,9 +2,10 @@
 //! instance, gives its pod access to the repository, and records the outcome in `status.restore`.
 //!
 //! Without `autoRestore`, a new cluster with `spec.backup` sends the same request, but only to check that the repository
-//! has no earlier data of it.
+//! has no earlier data of it. With `spec.restore` or `spec.import`, the first instance makes a similar check before it
+//! reads that source.
 
-use k8s_openapi::api::core::v1::{PodSpec, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, PodSpec, Secret, Volume};
 use kube::{Api, ResourceExt, core::ObjectMeta};
 use serde_json::json;
 
@@ -15,8 +16,9 @@ use super::{
 };
 use crate::{
     backup::{
-        protocol::{Automatic, RENEW, RestoreOrder, RestoreRequest},
+        protocol::{Automatic, OwnBackups, RENEW, RestoreOrder, RestoreRequest},
         repository::Settings,
+        store::Location,
     },
     controllers::model::{self, digest, repository},
     core::instances::{
@@ -24,11 +26,11 @@ use crate::{
         protocol::{Accounts, Phase, Restored},
         state::{Instance, State},
     },
-    k8s::{conditions::cut, secrets::SecretError},
+    k8s::{conditions::cut, jobs::pod::mount, secrets::SecretError},
     v1alpha1::{
         MysqlCluster, MysqlClusterStatus,
         mysql_cluster::backup::{
-            Restore,
+            Repository, Restore,
             status::{RestorePhase, RestoreStatus},
         },
     },
@@ -38,6 +40,10 @@ use crate::{
 pub(super) const ANNOTATION_HASH: &str = "mysql.baton.dev/restore-hash";
 /// Name of the pod's volume with a repository.
 const VOLUME: &str = "repository";
+/// Name and mount path of the volume with the repository in `spec.backup`, unless `spec.restore` has the same claim.
+const OWN_VOLUME: (&str, &str) = ("own-repository", "/own-repository");
+/// End of the hash of a pod that has a volume or a ServiceAccount only for the repository in `spec.backup`.
+const OWN_ACCESS: &str = "-own";
 /// Maximum length of the GTID set and of the message in the status, in bytes.
 const GTIDS_MAX: usize = 16 * 1024;
 const MESSAGE_MAX: usize = 4096;
@@ -49,6 +55,8 @@ const WARNING: &str = "; warning: ";
 pub(super) struct Wanted {
     spec: Restore,
     kind: Kind,
+    /// The repository in `spec.backup`.
+    own: Option<Repository>,
 }
 
 /// The part of the spec that a [`Wanted`] comes from.
@@ -58,32 +66,48 @@ enum Kind {
     Requested,
     /// `spec.backup` with `autoRestore`.
     Automatic,
-    /// `spec.backup` without `autoRestore`.
+    /// `spec.backup` without `autoRestore`, or with `spec.import`.
     Check,
 }
 
 impl Wanted {
     /// Returns the restore that `spec.restore` requests, or that `spec.backup` implies for a cluster without data.
     pub(super) fn of(cluster: &MysqlCluster, status: &MysqlClusterStatus) -> Option<Self> {
-        if status.standby.as_ref().is_some_and(model::is_read_only) {
+        let is_import = cluster.spec.import.is_some();
+        if !is_import && status.standby.as_ref().is_some_and(model::is_read_only) {
             return None;
         }
+        let own = cluster.spec.backup.as_ref().map(|backup| backup.repository.clone());
         if let Some(restore) = &cluster.spec.restore {
-            return Some(Self { spec: restore.clone(), kind: Kind::Requested });
+            return Some(Self { spec: restore.clone(), kind: Kind::Requested, own });
         }
         let is_new = cluster.spec.has_only_instances() && status.instances.iter().all(|it| it.version.is_none());
         let backup = cluster.spec.backup.as_ref().filter(|_| is_new)?;
-        let kind = if backup.auto_restore { Kind::Automatic } else { Kind::Check };
-        let may_copy_source =
-            status.standby.is_none() && (cluster.spec.standby.is_some() || cluster.spec.import.is_some());
+        let kind = if backup.auto_restore && !is_import { Kind::Automatic } else { Kind::Check };
+        let may_copy_source = status.standby.is_none() && cluster.spec.standby.is_some();
         if kind == Kind::Check && may_copy_source {
             return None;
         }
-        Some(Self { spec: Restore::new(backup.repository.clone()), kind })
+        Some(Self { spec: Restore::new(backup.repository.clone()), kind, own })
     }
 
-    /// Returns the hash that the restoring pod carries. Its form is fixed, because another value restarts the restore.
+    /// Returns the claim of the repository in `spec.backup`, unless the restore reads the same one.
+    fn own_claim(&self) -> Option<&String> {
+        let restored = self.spec.repository.volume.as_ref().map(|it| &it.claim_name);
+        Some(&self.own.as_ref()?.volume.as_ref()?.claim_name).filter(|claim| Some(*claim) != restored)
+    }
+
+    /// Returns the hash that the restoring pod carries.
     fn hash(&self) -> String {
+        let account = self.own.as_ref().and_then(|own| own.service_account_name.as_ref());
+        match [self.own_claim(), account.filter(|_| self.spec.repository.service_account_name.is_none())] {
+            [None, None] => self.source_hash(),
+            access => digest(&json!([self.source_hash(), access])) + OWN_ACCESS,
+        }
+    }
+
+    /// Returns the hash of the source and the target. Its form is fixed, because another value restarts the restore.
+    fn source_hash(&self) -> String {
         let mut spec = self.spec.clone();
         let gcs = spec.repository.gcs.as_mut().and_then(|it| it.endpoint.take());
         let azure = spec.repository.azure.as_mut().and_then(|it| it.endpoint.take());
@@ -91,30 +115,45 @@ impl Wanted {
         digest(&if more.iter().all(Option::is_none) { json!(spec) } else { json!([spec, more]) })
     }
 
-    async fn settings(&self, secrets: &Api<Secret>) -> Result<Settings, Failure> {
-        repository::settings(secrets, &self.spec.repository).await.map_err(|error| match error {
-            SecretError::Call(error) => Failure::from(error),
-            error => Problem::new(Cause::RestoreFailed, format!("failed to open the repository: {error}")).into(),
-        })
-    }
-
     pub(super) async fn order(&self, executor: &Executor<'_>, accounts: Accounts) -> Result<RestoreOrder, Failure> {
-        let (cluster, repository) = (executor.cluster, self.settings(&executor.api()).await?);
+        let (cluster, repository) = (executor.cluster, settings(&executor.api(), &self.spec.repository).await?);
         let invalid =
             |field: &str, why| Problem::new(Cause::InvalidSpec, format!("spec.restore.{field} is invalid: {why}"));
         let target = repository::target(&self.spec.to.clone().unwrap_or_default()).map_err(|why| invalid("to", why))?;
         let skip = self.spec.skip_gtids.as_deref().unwrap_or_default();
         let skip = skip.parse().map_err(|error| invalid("skipGtids", format!("{error}")))?;
-        let mut automatic = None;
-        if self.kind != Kind::Requested {
+        let (mut automatic, mut own) = (None, None);
+        if self.kind == Kind::Requested {
+            own = Box::pin(own_backups(executor)).await?;
+        } else {
             let scripts = Box::pin(init_sql::read(&executor.shared.low_priority_client, cluster)).await?;
             let (namespace, name) = (cluster.key.namespace.clone(), cluster.key.name.clone());
             automatic = Some(Automatic { namespace, name, scripts, check_only: self.kind == Kind::Check });
         }
         let request = RestoreRequest { repository, history: self.spec.history.clone(), target, accounts };
         let requested = cluster.object.creation_timestamp().map(|time| time.0);
-        Ok(RestoreOrder { request, requested, skip, automatic, standby: false })
+        Ok(RestoreOrder { request, requested, skip, automatic, standby: false, own_backups: own })
     }
+}
+
+async fn settings(secrets: &Api<Secret>, spec: &Repository) -> Result<Settings, Failure> {
+    repository::settings(secrets, spec).await.map_err(|error| match error {
+        SecretError::Call(error) => Failure::from(error),
+        error => Problem::new(Cause::RestoreFailed, format!("failed to open the repository: {error}")).into(),
+    })
+}
+
+/// Returns the repository that the first instance checks before it reads `spec.restore` or `spec.import`.
+pub(super) async fn own_backups(executor: &Executor<'_>) -> Result<Option<OwnBackups>, Failure> {
+    let cluster = executor.cluster;
+    let Some(wanted) = pending(cluster) else { return Ok(None) };
+    let Some(own) = &wanted.own else { return Ok(None) };
+    let mut opened = settings(&executor.api(), own).await?;
+    if wanted.own_claim().is_some() {
+        opened.location = Location::Directory(OWN_VOLUME.1.into());
+    }
+    let (namespace, name) = (cluster.key.namespace.clone(), cluster.key.name.clone());
+    Ok(Some(OwnBackups { repository: opened, namespace, name, history: repository::history_id(&cluster.object) }))
 }
 
 /// Sends the repository's current credentials to the restoring instance, whose copy may expire during the restore.
@@ -123,7 +162,7 @@ pub(super) async fn renew(executor: &Executor<'_>) -> Result<(), Failure> {
     let Some((instance, wanted)) = executor.state.instances.iter().find(restores).zip(pending(executor.cluster)) else {
         return Ok(());
     };
-    executor.send(instance.number, RENEW, &wanted.settings(&executor.api()).await?).await
+    executor.send(instance.number, RENEW, &settings(&executor.api(), &wanted.spec.repository).await?).await
 }
 
 /// Checks whether the first server gets its data from a repository, if that has any.
@@ -146,6 +185,20 @@ pub(super) fn prepare_pod(cluster: &Cluster, instance: &str, metadata: &mut Obje
             let mounts = pod.containers.first_mut().and_then(|it| it.volume_mounts.as_mut());
             mounts.into_iter().for_each(|mounts| mounts.retain(|mount| mount.name != VOLUME));
         }
+        if let Some(mut own) = wanted.own.clone() {
+            // A pod has only one ServiceAccount. That of `spec.restore` replaces this one below.
+            own.volume = None;
+            repository::add_access(&own, false, metadata, pod);
+        }
+        if let Some(claim) = wanted.own_claim() {
+            let (name, folder) = OWN_VOLUME;
+            let source = PersistentVolumeClaimVolumeSource { claim_name: claim.clone(), read_only: None };
+            let volume = Volume { name: name.to_owned(), persistent_volume_claim: Some(source), ..Volume::default() };
+            pod.volumes.get_or_insert_default().push(volume);
+            if let Some(container) = pod.containers.first_mut() {
+                container.volume_mounts.get_or_insert_default().push(mount(name, folder, false));
+            }
+        }
         repository::add_access(&wanted.spec.repository, false, metadata, pod);
         metadata.annotations.get_or_insert_default().insert(ANNOTATION_HASH.to_owned(), wanted.hash());
     }
@@ -161,9 +214,11 @@ fn is_first(cluster: &Cluster, instance: &str) -> bool {
 /// earlier backups, the pod must not keep the repository's ServiceAccount, or a volume that the archiver needs on
 /// another node.
 pub(super) fn is_outdated(cluster: &Cluster, instance: &Instance, hash: Option<&String>) -> bool {
-    let Some(wanted) = pending(cluster) else { return false };
-    let repository = &wanted.spec.repository;
-    let needs_access = repository.volume.is_some() || repository.service_account_name.is_some();
+    let Some(wanted) = pending(cluster) else {
+        return hash.is_some_and(|hash| hash.ends_with(OWN_ACCESS)) && instance.is(Phase::Running);
+    };
+    let mut repositories = wanted.own.iter().chain([&wanted.spec.repository]);
+    let needs_access = repositories.any(|it| it.volume.is_some() || it.service_account_name.is_some());
     let has_data = instance.report.as_ref().is_some_and(|report| report.has_data);
     match hash {
         Some(_) if wanted.kind == Kind::Check && has_data => {
@@ -171,6 +226,8 @@ pub(super) fn is_outdated(cluster: &Cluster, instance: &Instance, hash: Option<&
             needs_access && instance.is(Phase::Running)
         }
         _ if instance.had_data() => false,
+        // The pod of an earlier release has no access for the check, and may have been copying for hours.
+        _ if instance.is(Phase::Bootstrapping) && hash.is_none_or(|hash| *hash == wanted.source_hash()) => false,
         Some(hash) => *hash != wanted.hash(),
         None => needs_access && !has_data && is_first(cluster, &cluster.instance_name(instance.number)),
     }
@@ -277,6 +334,41 @@ mod tests {
         starting.report.as_mut().unwrap().phase = Phase::Starting;
         assert!(!is_outdated(&cluster, &starting, hash.as_ref()));
         assert!(status(&cluster, &writable_state(vec![first(true)])).is_none());
+    }
+
+    #[test]
+    fn first_pod_of_a_restore_or_an_import_can_read_the_repository_of_the_backups() {
+        let claims = |section: &str, source: &Value| {
+            let backup = json!({ "volume": { "claimName": "own" }, "autoRestore": true });
+            let side = json!({ "id": "1", "holder": "2", "term": 0, "phase": "Copying" });
+            let status = json!({ "standby": (section == "import").then_some(side) });
+            let cluster = new_cluster(&json!({ "spec": { section: source, "backup": backup }, "status": status }));
+            assert_eq!(is_wanted(&cluster), section == "restore");
+            let (mut metadata, mut pod) = (ObjectMeta::default(), PodSpec::default());
+            prepare_pod(&cluster, "shop-1", &mut metadata, &mut pod);
+            Vec::from_iter(pod.volumes.into_iter().flatten().map(|it| it.persistent_volume_claim.unwrap().claim_name))
+        };
+        assert_eq!(claims("restore", &json!({ "volume": { "claimName": "other" } })), ["own", "other"]);
+        assert_eq!(claims("restore", &json!({ "volume": { "claimName": "own" } })), ["own"]);
+        assert_eq!(claims("import", &json!({ "host": "a.example", "secretName": "rds" })), ["own"]);
+    }
+
+    #[test]
+    fn restoring_pod_keeps_the_access_to_the_backups_only_until_its_server_runs() {
+        let spec = json!({ "restore": { "s3": { "bucket": "old" } }, "backup": { "volume": { "claimName": "own" } } });
+        let mut cluster = new_cluster(&json!({ "spec": spec }));
+        let [hash, released] = [Wanted::hash, Wanted::source_hash].map(|hash| cluster.restore.as_ref().map(hash));
+        let outdated = |cluster: &Cluster, phase| {
+            let mut instance = first(cluster.status.restore.is_some());
+            instance.report.as_mut().unwrap().phase = phase;
+            [&hash, &released].map(|hash| is_outdated(cluster, &instance, hash.as_ref()))
+        };
+        assert_eq!(outdated(&cluster, Phase::Waiting), [false, true]);
+        assert_eq!(outdated(&cluster, Phase::Bootstrapping), [false, false]);
+        cluster.status.restore =
+            Some(RestoreStatus { phase: RestorePhase::Succeeded, message: String::new(), gtids: None });
+        assert_eq!(outdated(&cluster, Phase::Starting), [false, false]);
+        assert_eq!(outdated(&cluster, Phase::Running), [true, false]);
     }
 
     #[test]

@@ -25,6 +25,7 @@ use self::{
 };
 use super::{
     engine_view::EngineView,
+    restore,
     spec::Cluster,
     steps::{Executor, Failure},
 };
@@ -267,7 +268,8 @@ pub(super) async fn copy(executor: &Executor<'_>, instance: &Instance) -> Result
         return Ok(false);
     }
     if let Some(order) = order(executor, instance, None).filter(|it| it.repository.is_some() || it.server.is_some()) {
-        executor.send(instance.number, COPY, &order).await?;
+        let own_backups = Box::pin(restore::own_backups(executor)).await?;
+        executor.send(instance.number, COPY, &Order { own_backups, ..order }).await?;
     }
     Ok(true)
 }

@@ -232,7 +232,14 @@ pub(super) fn order(repository: Settings, target: Target) -> RestoreOrder {
     let (user, password) = ("operator".into(), Password("new-password".into()));
     let ensure = vec![Account { user, password, role: AccountRole::Operator, fingerprint: "1".into() }];
     let request = RestoreRequest { repository, history: None, target, accounts: Accounts { ensure, drop: Vec::new() } };
-    RestoreOrder { request, requested: None, skip: GtidSet::default(), automatic: None, standby: false }
+    RestoreOrder {
+        request,
+        requested: None,
+        skip: GtidSet::default(),
+        automatic: None,
+        standby: false,
+        own_backups: None,
+    }
 }
 
 /// Sends an order, and returns the report once the server runs, or else the problem.

@@ -4,8 +4,9 @@ use std::fs;
 
 use baton::{
     backup::{
+        histories,
         plan::Target,
-        protocol::{Automatic, RestoreOrder},
+        protocol::{Automatic, OwnBackups, RestoreOrder},
         store::Location,
     },
     testing::{
@@ -95,6 +96,37 @@ async fn cluster_that_asks_for_no_restore_starts_empty_only_if_the_bucket_shows_
     assert!(execute(&pod, &unreadable).await.unwrap_err().contains("only if the repository"));
     // A cluster with the same name in another namespace is another cluster.
     assert_eq!(execute(&pod, &check("staging")).await.unwrap().restored, None);
+}
+
+#[tokio::test]
+async fn restore_or_import_that_stays_in_the_manifest_does_not_pass_over_later_backups() {
+    let mut lab = Lab::start(Series::Mysql84, None).await;
+    drop(lab.protect().await);
+    let (namespace, name, history) = ("prod".into(), "shop".into(), "shop-3".into());
+    let own = OwnBackups { repository: lab.assignment.repository.clone(), namespace, name, history };
+    let mut order = RestoreOrder { own_backups: Some(own.clone()), ..lab.order(Target::Latest) };
+    order.request.history = Some(HISTORY.into());
+    let second = lab.pod();
+    execute(&second, &order).await.unwrap();
+
+    // The restored cluster archives, and is lost with its namespace.
+    lab.follow(&second, "shop-2").await;
+    second.sql("INSERT INTO app.t VALUES (6, 'after the restore')").await;
+    let (written, archiver) = (Timestamp::now(), lab.archiver());
+    archiver.wait(&lab, "the row", |it| it.until > Some(written)).await;
+    drop(archiver);
+    let third = lab.pod();
+    let refusal = execute(&third, &order).await.unwrap_err();
+    assert!(["history shop-2", "autoRestore", "unused prefix"].iter().all(|part| refusal.contains(part)), "{refusal}");
+
+    assert!(histories::require_latest(&own, None).await.unwrap_err().message.contains("without spec.import"));
+    histories::require_latest(&OwnBackups { history: "shop-2".into(), ..own.clone() }, None).await.unwrap();
+    let mut unreadable = own;
+    unreadable.repository.location = Location::Directory(third.path("absent"));
+    assert!(histories::require_latest(&unreadable, None).await.unwrap_err().message.contains("may have backups"));
+
+    order.own_backups.as_mut().unwrap().repository.prefix = "unused".into();
+    assert_eq!(execute(&third, &order).await.unwrap().restored.unwrap().history, HISTORY);
 }
 
 #[tokio::test]

@@ -43,6 +43,9 @@ impl Source {
             }
             None => (histories::open(prefix, request.history.as_deref()).await?, Vec::new()),
         };
+        if let Some(own) = &order.own_backups {
+            Box::pin(histories::require_latest(own, Some(&base.id))).await?;
+        }
         if order.automatic.is_none()
             && let Some(newer) = histories::successor(prefix, &base.id).await?
         {

@@ -1,7 +1,7 @@
 //! Creates the first server of a standby: from the source's repository if that works, and otherwise by a clone.
 
 use baton_backup::{
-    Error,
+    Error, histories,
     plan::Target,
     protocol::{RestoreOrder, RestoreRequest},
     repository::Repository,
@@ -32,6 +32,10 @@ pub(in super::super) async fn run(
 ) -> Result<Config, Problem> {
     let accounts = Accounts { ensure: order.accounts.clone(), drop: Vec::new() };
     if let Some(source) = order.import.as_ref().zip(order.server.as_ref()) {
+        if let Some(own) = &order.own_backups {
+            let checked = Box::pin(histories::require_latest(own, None)).await;
+            checked.map_err(|error| Problem::new(Cause::ImportFailed, error.message))?;
+        }
         return Box::pin(super::import::copy(manager, scratch, source, &accounts)).await;
     }
     let restored = match &order.repository {
@@ -59,7 +63,14 @@ async fn restore(
     let history = Some(Box::pin(found).await.map_err(|error| failed(error.message))?.id);
     let (repository, accounts) = (archive.settings.clone(), accounts.clone());
     let request = RestoreRequest { repository, history, target: Target::Latest, accounts };
-    let order = RestoreOrder { request, requested: None, skip: <_>::default(), automatic: None, standby: true };
+    let order = RestoreOrder {
+        request,
+        requested: None,
+        skip: <_>::default(),
+        automatic: None,
+        standby: true,
+        own_backups: None,
+    };
     let outcome = Box::pin(restorer.run(manager, scratch, &order)).await?;
     outcome.map(|outcome| outcome.inherited).ok_or_else(|| failed("it has no backup".to_owned()))
 }
