@@ -11,7 +11,10 @@ use kube::ResourceExt;
 
 use super::{objects, observe::MESSAGE_MAX};
 use crate::{
-    core::instances::state::{Claim, Data},
+    core::instances::{
+        settings::Config,
+        state::{Claim, Data},
+    },
     k8s::conditions::cut,
     v1alpha1::quantity::Quantity,
 };
@@ -33,6 +36,8 @@ pub(super) struct ClaimState {
     pub(super) delete_after: Option<Timestamp>,
     /// Hash of the request that the data came from.
     pub(super) origin: Option<String>,
+    /// The immutable options with which the server last ran. An earlier release has recorded none.
+    pub(super) immutable: Option<Config>,
     pub(super) owners: Vec<OwnerReference>,
     pub(super) version: Option<String>,
     /// Size that the claim requests now, in bytes. A user may have raised it.
@@ -83,6 +88,7 @@ pub(super) fn state(claim: &PersistentVolumeClaim, now: Timestamp) -> ClaimState
         retained: annotation(objects::ANNOTATION_RETAINED).map(str::to_owned),
         delete_after: annotation(objects::ANNOTATION_DELETE_AFTER).and_then(|text| text.parse().ok()),
         origin: annotation(objects::ANNOTATION_ORIGIN).map(str::to_owned),
+        immutable: annotation(objects::ANNOTATION_IMMUTABLE).and_then(|text| serde_json::from_str(text).ok()),
         owners: claim.owner_references().to_vec(),
         version: claim.resource_version(),
         request,

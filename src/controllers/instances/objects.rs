@@ -43,6 +43,8 @@ pub(super) const ANNOTATION_SIZE: &str = "mysql.baton.dev/size";
 pub(super) const ANNOTATION_NODE: &str = "mysql.baton.dev/node";
 /// Annotation on a claim: a hash of the `spec.restore` or `spec.import` that its data came from.
 pub(super) const ANNOTATION_ORIGIN: &str = "mysql.baton.dev/origin";
+/// Annotation on a claim: the immutable options in the spec with which its server last ran, as a JSON object.
+pub(super) const ANNOTATION_IMMUTABLE: &str = "mysql.baton.dev/immutable-options";
 const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// Returns the labels of all objects that belong to a cluster's instances.

@@ -1,7 +1,7 @@
 //! Keeps a cluster from serving other data than `spec.restore` or `spec.import` asks for. Performs no IO.
 //!
 //! Claims outlive their `MysqlCluster`. Each therefore records the request that its data came from, which tells a
-//! reverted deletion from a new request.
+//! reverted deletion from a new request, and the options that its data cannot change.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +14,7 @@ use crate::{
     core::instances::{
         cause::{Cause, Problem},
         protocol::{Report, Restored},
+        settings,
         state::Data,
     },
     v1alpha1::{
@@ -57,8 +58,8 @@ pub(super) fn of_data(cluster: &Cluster, observed: &Observed) -> Option<String> 
     with_data(observed).find_map(|claim| claim.origin.clone()).or(was_restored.then_some(requested))
 }
 
-/// Returns the status of a new cluster that must start no server, because its volumes have other data. Otherwise
-/// removes the traces of that status from `cluster`.
+/// Returns the status of a new cluster that must start no server, because its volumes have other data or need other
+/// options. Removes the outcome of an earlier refusal from `cluster`.
 pub(super) fn refusal(
     cluster: &mut Cluster,
     observed: &Observed,
@@ -73,7 +74,7 @@ pub(super) fn refusal(
         let was_refused =
             cluster.rollout.problem.as_ref().is_some_and(|it| it.reason == Cause::RestoreFailed.to_string());
         cluster.status.restore.take_if(|it| was_refused && it.phase == RestorePhase::Skipped);
-        return None;
+        return changed_options(cluster, observed).map(|problem| status::blocked(cluster, &problem, now));
     };
     // The API server lets a user remove `spec.restore` only if the status has an outcome.
     let outcome = RestoreStatus { phase: RestorePhase::Skipped, message: problem.message.clone(), gtids: None };
@@ -101,6 +102,28 @@ fn conflict(cluster: &Cluster, observed: &Observed, reports: &BTreeMap<u32, Repo
         cluster.key.namespace, cluster.key.name
     );
     (!is_requested).then(|| Problem::new(cause, message))
+}
+
+/// Compares the spec's immutable options with those that the claims record. The planner compares revisions, and a new
+/// cluster has none.
+fn changed_options(cluster: &Cluster, observed: &Observed) -> Option<Problem> {
+    let mut recorded = with_data(observed).filter_map(|claim| claim.immutable.as_ref()).peekable();
+    let first = *recorded.peek()?;
+    let wanted = match cluster.target(None) {
+        Ok(target) => settings::immutable(&target.config),
+        // The corrected spec must come here too, so no instance may be recorded yet.
+        Err(problem) => return Some(problem),
+    };
+    if recorded.any(|options| *options == wanted) {
+        return None;
+    }
+    let option = settings::changed_immutable(first, &wanted, &settings::Config::new())?;
+    let remedy = first.get(option).map_or_else(|| "remove it".to_owned(), |value| format!("set it to {value}"));
+    let message = format!(
+        "spec.instances.config.{option} cannot change, and the volumes have the data of an earlier MysqlCluster with this \
+         name; {remedy}, or choose another name for the MysqlCluster"
+    );
+    Some(Problem::new(Cause::InvalidConfig, message))
 }
 
 /// Returns the problem of a running cluster whose data is not what `spec.restore` asks for. It keeps running.
@@ -158,6 +181,22 @@ mod tests {
         ] {
             assert_eq!(is_refused(spec.clone(), &left_by(earlier), &BTreeMap::new()), refused, "{spec}");
         }
+    }
+
+    #[test]
+    fn new_cluster_starts_on_found_data_only_with_its_immutable_options() {
+        let problem = |recorded: Value, config: Value| {
+            let mut observed = claim("8.4.2", None);
+            observed.claims.get_mut(&1).unwrap().state.immutable = serde_json::from_value(recorded).unwrap();
+            let mut cluster = super::super::spec::tests::cluster(&json!({ "config": config }));
+            let status = refusal(&mut cluster, &observed, &BTreeMap::new(), Timestamp::UNIX_EPOCH)?;
+            Some(status.rollout.unwrap().problem.unwrap().message)
+        };
+        let lower = || json!({ "lower_case_table_names": "1" });
+        assert!(problem(lower(), json!({})).unwrap().contains("set it to 1"));
+        assert!(problem(json!({}), lower()).unwrap().contains("remove it"));
+        assert_eq!(problem(lower(), json!({ "lower-case-table-names": 1, "max_connections": 9 })), None);
+        assert_eq!(problem(Value::Null, lower()), None, "the claim of an earlier release");
     }
 
     #[test]

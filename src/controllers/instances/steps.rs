@@ -40,6 +40,7 @@ use crate::{
             plan::{Step, size_for_new_claim},
             protocol::{self, Accounts, CloneRequest, Initialize, Phase, Report},
             role::State,
+            settings::immutable,
             state::Instance,
         },
         model::id::ServerAddr,
@@ -193,7 +194,7 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Makes the claims' owners match `whenDeleted`, and records their nodes, their sizes and the origin of their data.
+    /// Makes the claims' owners match `whenDeleted`, and records what a later cluster must know about them.
     async fn update_claims(&self) -> Result<(), Failure> {
         let origin = origin::of_data(self.cluster, self.observed);
         for (number, Found { state: claim, .. }) in
@@ -203,7 +204,13 @@ impl Executor<'_> {
             let node = self.observed.scheduling.get(number).and_then(|pod| pod.node.clone());
             let node = node.filter(|node| claim.claim.bound && claim.last_node.as_ref() != Some(node));
             let size = (!claim.has_size).then(|| claim.request.to_string());
-            let annotations = [(objects::ANNOTATION_NODE, node), (objects::ANNOTATION_SIZE, size)];
+            let running = self.instance(*number).filter(|it| it.is(Phase::Running)).and_then(|it| it.report.as_ref());
+            let options = running.map(|it| immutable(&it.config)).filter(|it| claim.immutable.as_ref() != Some(it));
+            let annotations = [
+                (objects::ANNOTATION_NODE, node),
+                (objects::ANNOTATION_SIZE, size),
+                (objects::ANNOTATION_IMMUTABLE, options.map(|options| json!(options).to_string())),
+            ];
             let mut annotations = BTreeMap::from_iter(annotations.into_iter().filter(|(_, value)| value.is_some()));
             if claim.retained.is_none() && claim.origin != origin {
                 annotations.insert(objects::ANNOTATION_ORIGIN, origin.clone());
@@ -261,6 +268,9 @@ impl Executor<'_> {
     /// Creates the first server, from the source or the repository if the spec names one.
     async fn bootstrap(&self, number: u32) -> Result<(), Failure> {
         let generated = self.accounts.ok_or_else(|| Failure::Transient("the accounts are not generated".to_owned()))?;
+        if self.instance(number).is_some_and(|it| self.has_outdated_restore(it)) {
+            return Err(Failure::Transient("the first pod was not created for this repository".to_owned()));
+        }
         if let Some(instance) = self.instance(number)
             && Box::pin(standby::copy(self, instance)).await?
         {
@@ -268,9 +278,6 @@ impl Executor<'_> {
         }
         let accounts = Accounts { ensure: generated.wanted(), drop: Vec::new() };
         match &self.cluster.restore {
-            Some(_) if self.instance(number).is_some_and(|it| self.has_outdated_restore(it)) => {
-                Err(Failure::Transient("the first pod was not created for this repository".to_owned()))
-            }
             Some(wanted) => self.send(number, protocol::RESTORE, &Box::pin(wanted.order(self, accounts)).await?).await,
             None if self.cluster.status.restore.is_some() => {
                 let message =

@@ -259,10 +259,18 @@ fn buffer_pool(memory: u64) -> Option<u64> {
     Some(size / unit * unit).filter(|size| *size > CHUNK)
 }
 
+/// Returns the immutable options of `config`, without the prefix `loose_`.
+#[must_use]
+pub fn immutable(config: &Config) -> Config {
+    let value = |name: &str| config.get(&format!("loose_{name}")).or_else(|| config.get(name)).cloned();
+    IMMUTABLE.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
+}
+
 /// Returns an immutable option that has different values in `before` and `after`. One that the data has `inherited` may
 /// be corrected, because the inherited value is in effect.
 #[must_use]
 pub fn changed_immutable(before: &Config, after: &Config, inherited: &Config) -> Option<&'static str> {
+    let (before, after) = (immutable(before), immutable(after));
     IMMUTABLE.into_iter().find(|name| before.get(*name) != after.get(*name) && !inherited.contains_key(*name))
 }
 
@@ -346,5 +354,7 @@ mod tests {
         let (none, set) = (Config::new(), Config::from([("innodb_page_size".to_owned(), "8192".to_owned())]));
         assert_eq!(changed_immutable(&set, &none, &none), Some("innodb_page_size"));
         assert_eq!(changed_immutable(&set, &none, &set), None);
+        let loose = Config::from([("loose_innodb_page_size".to_owned(), "8192".to_owned())]);
+        assert_eq!(changed_immutable(&none, &loose, &none), Some("innodb_page_size"));
     }
 }
