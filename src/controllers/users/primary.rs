@@ -40,7 +40,7 @@ const ER_PARSE_ERROR: u16 = 1064;
 /// MySQL's error for a missing table.
 const ER_NO_SUCH_TABLE: u16 = 1146;
 /// Condition reason while the cluster cannot be changed.
-const NOT_READY: &str = "ClusterNotReady";
+pub(super) const NOT_READY: &str = "ClusterNotReady";
 
 /// A connection to the primary.
 pub(super) struct Primary {

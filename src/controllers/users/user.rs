@@ -13,7 +13,7 @@ use super::{
     grants::{self, Grants, Naming},
     inherited,
     plan::{self, Wanted},
-    primary::Primary,
+    primary::{NOT_READY, Primary},
     problem::Problem,
     reconcile::{Managed, Peer},
     secret::{self, Credentials, Endpoint},
@@ -107,12 +107,13 @@ impl Managed for MysqlUser {
         }
         let endpoint = Endpoint::of(primary);
         let credentials = secret::ensure(&stored.client, &user, &endpoint).await?;
-        let keep_s = user.spec.keep_old_password.map_or(0, |keep| keep.as_ms().div_ceil(1000));
-        let keep_old_s = if account::has_dual_passwords(primary.version()) { keep_s } else { 0 };
         let password = &credentials.password;
+        let matches = if let Some(found) = &found { has_password(&account, found, password).await? } else { true };
+        let keep_s = keep_old_password_s(&user, credentials.generated && primary.cluster.routes.has_standby, matches);
+        let keep_old_s = if account::has_dual_passwords(primary.version()) { keep_s } else { 0 };
         let wanted = Wanted { account: &account, spec: &user.spec, password, grants: &grants, keep_old_s };
         let mut statements = match &found {
-            Some(found) => wanted.changes(found, has_password(&account, found, password).await?),
+            Some(found) => wanted.changes(found, matches),
             None => grants::changes(&account, &Grants::new(), &grants),
         };
         let mark = (origin == Origin::Created && account::has_attributes(primary.version())).then(|| creator(&user));
@@ -173,6 +174,20 @@ impl Managed for MysqlUser {
     }
 }
 
+/// Returns the time for which the account keeps its previous password, in seconds. `matches` is whether it already has
+/// the one in the Secret.
+///
+/// If `each_side_generates` a password, the one that a side finds after its promotion is that of the other side's
+/// clients, so it stays. A mismatch on a side that was already writable is a rotation, which revokes both.
+fn keep_old_password_s(user: &MysqlUser, each_side_generates: bool, matches: bool) -> u64 {
+    let has_waited = user.conditions().iter().find(|it| it.type_ == "Ready").is_none_or(|it| it.reason == NOT_READY);
+    match user.spec.keep_old_password {
+        Some(keep) => keep.as_ms().div_ceil(1000),
+        None if each_side_generates && (matches || has_waited) => u64::MAX,
+        None => 0,
+    }
+}
+
 /// Returns the remarks for the message of the `Ready` condition.
 fn notes(primary: &Primary, credentials: &Credentials, cannot_keep_old: bool, is_locked: bool) -> String {
     let notes = [
@@ -182,8 +197,9 @@ fn notes(primary: &Primary, credentials: &Credentials, cannot_keep_old: bool, is
         ),
         (
             credentials.generated && primary.cluster.routes.has_standby,
-            "; warning: each side of spec.standby generates another password, so a promotion would lock this side's \
-             clients out; give both sides the same Secret of your own",
+            "; warning: each side of spec.standby generates another password, and after a promotion the other \
+             side's works only until a rotation or spec.keepOldPassword ends it; give both sides the same Secret of \
+             your own",
         ),
         (
             credentials.trimmed,
@@ -283,4 +299,23 @@ async fn execute(primary: &mut Primary, statements: &[Statement]) -> Result<(), 
         }
     }
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn password_of_the_other_side_survives_a_promotion_but_not_a_rotation() {
+        let kept = |reason: &str, keep: Option<&str>, each_side_generates, matches| {
+            let ready = json!({ "type": "Ready", "status": "False", "reason": reason, "message": "",
+                "lastTransitionTime": "2027-01-01T00:00:00Z" });
+            let spec = json!({ "clusterName": "shop", "keepOldPassword": keep });
+            let user = json!({ "metadata": { "name": "app" }, "spec": spec, "status": { "conditions": [ready] } });
+            keep_old_password_s(&serde_json::from_value(user).unwrap(), each_side_generates, matches)
+        };
+        assert_eq!([kept(NOT_READY, None, true, false), kept("Ready", None, true, true)], [u64::MAX; 2]);
+        assert_eq!([kept("Ready", None, true, false), kept(NOT_READY, None, false, false)], [0; 2]);
+        assert_eq!(kept(NOT_READY, Some("60s"), true, false), 60);
+    }
 }
