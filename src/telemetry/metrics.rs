@@ -149,6 +149,7 @@ pub struct Metrics {
     routes: PerCluster<IntCounterVec>,
     durations: RecoveryMetrics,
     leadership: LeadershipMetrics,
+    renderers: health::Renderers,
     api_write: HistogramVec,
     traces_lost: IntCounter,
     pub(super) instances: InstanceMetrics,
@@ -215,6 +216,7 @@ impl Metrics {
             hooks: counter(add, "baton_hooks_total", "Finished hook runs.", &["cluster", "outcome"])?.into(),
             durations: RecoveryMetrics::new(add)?,
             leadership: LeadershipMetrics::new(add)?,
+            renderers: health::Renderers::default(),
             api_write: api_write_histogram(add)?,
             traces_lost: registered(
                 add,
@@ -330,6 +332,7 @@ impl Metrics {
         self.hooks.forget(cluster);
         self.routes.forget(cluster);
         self.leadership.clusters.forget(cluster);
+        self.renderers.forget(cluster);
     }
 
     /// Encodes all metrics in the Prometheus text format.

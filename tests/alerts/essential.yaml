@@ -16,7 +16,6 @@ tests:
       - { series: 'baton_cluster_health{mysql_cluster="alone",level="major",risk="NoFailover",instance="b"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="cooldown",level="major",risk="FailoverAtRisk",instance="a"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="fell-back",level="major",risk="DataAtRisk",instance="a"}', values: '1x70' }
-      - { series: 'baton_cluster_condition{mysql_cluster="as-found",type="Durable",instance="a"}', values: '1x9 0x60' }
       - { series: 'baton_cluster_health{mysql_cluster="errant",level="major",risk="Diverging",code="ErrantTransactions",instance="a"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="disk",level="major",risk="VolumeFull",code="DiskFull",instance="a"}', values: '1x70' }
       - { series: 'baton_cluster_health{mysql_cluster="disk",level="major",risk="VolumeFull",code="DiskFull",instance="b"}', values: '1x70' }
@@ -41,7 +40,6 @@ tests:
           - { labels: '{mysql_cluster="alone", alertname="BatonNotFailoverReady"}', value: 1 }
           - { labels: '{mysql_cluster="cooldown", alertname="BatonNotFailoverReady"}', value: 1 }
           - { labels: '{mysql_cluster="fell-back", alertname="BatonDataAtRisk"}', value: 1 }
-          - { labels: '{mysql_cluster="as-found", alertname="BatonDataAtRisk"}', value: 1 }
           - { labels: '{mysql_cluster="errant", alertname="BatonDataAtRisk"}', value: 1 }
           - { labels: '{mysql_cluster="disk", alertname="BatonVolumeNearlyFull"}', value: 1 }
           - { labels: '{mysql_cluster="archive", alertname="BatonArchiveStalled"}', value: 1 }
@@ -52,12 +50,12 @@ tests:
           - { labels: '{mysql_cluster="route", alertname="BatonClusterDegraded"}', value: 1 }
           - { labels: '{mysql_cluster="broken", alertname="BatonClusterDegraded"}', value: 1 }
 
-  - name: a choice, a warning or a short problem fires none, and a status that cannot be written hides no outage
+  - name: a choice, a warning or a short problem fires none, but a switchover that hangs does
     interval: 1m
     input_series:
       - { series: 'baton_cluster_health{mysql_cluster="well",level="healthy",instance="a"}', values: '1x30' }
       - { series: 'baton_cluster_health{mysql_cluster="well",level="healthy",instance="b"}', values: '1x30' }
-      - { series: 'baton_cluster_condition{mysql_cluster="well",type="Durable",instance="a"}', values: '0x30' }
+      - { series: 'baton_cluster_condition{mysql_cluster="well",type="Durable",instance="a"}', values: '1x5 0x25' }
       - { series: 'baton_cluster_health{mysql_cluster="paused",level="failover off",risk="FailoverOff",instance="a"}', values: '1x30' }
       - { series: 'baton_cluster_health{mysql_cluster="paused",level="failover off",risk="FailoverOff",instance="b"}', values: '1x30' }
       - { series: 'baton_cluster_condition{mysql_cluster="paused",type="FailoverReady",instance="a"}', values: '0x30' }
@@ -67,16 +65,38 @@ tests:
       - { series: 'baton_cluster_health{mysql_cluster="recovered",level="critical",risk="NoWrites",code="DeadPrimary",instance="b"}', values: '_x19 1 stale' }
       - { series: 'baton_cluster_health{mysql_cluster="updated",level="major",risk="NoFailover",instance="a"}', values: '_x15 1x15' }
       - { series: 'baton_cluster_health{mysql_cluster="updated",level="major",risk="NoFailover",instance="b"}', values: '_x15 1x15' }
-      - { series: 'baton_cluster_health{mysql_cluster="stale",level="healthy",instance="a"}', values: '1x30' }
-      - { series: 'baton_cluster_health{mysql_cluster="stale",level="healthy",instance="b"}', values: '1x30' }
-      - { series: 'baton_cluster_leader{mysql_cluster="stale",instance="a"}', values: '1x30' }
-      - { series: 'baton_cluster_leader{mysql_cluster="stale",instance="b"}', values: '0x30' }
-      - { series: 'baton_cluster_condition{mysql_cluster="stale",type="Ready",instance="a"}', values: '0x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="hanging",level="warning",risk="SwitchingOver",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_health{mysql_cluster="hanging",level="warning",risk="SwitchingOver",instance="b"}', values: '1x30' }
+      - { series: 'baton_cluster_leader{mysql_cluster="hanging",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_leader{mysql_cluster="hanging",instance="b"}', values: '0x30' }
+      - { series: 'baton_cluster_condition{mysql_cluster="hanging",type="Ready",instance="a"}', values: '0x30' }
     promql_expr_test:
       - expr: count by (mysql_cluster, alertname) (ALERTS{alertstate="firing",mysql_cluster!=""})
         eval_time: 20m
         exp_samples:
-          - { labels: '{mysql_cluster="stale", alertname="BatonClusterNotReady"}', value: 1 }
+          - { labels: '{mysql_cluster="hanging", alertname="BatonClusterNotReady"}', value: 1 }
+
+  - name: problems of backups, volumes and standbys fire while the status cannot be written
+    interval: 1m
+    input_series:
+      - { series: 'baton_backup_problem{mysql_cluster="late",reason="BackupLate",instance="a"}', values: '1x70' }
+      - { series: 'baton_backup_problem{mysql_cluster="tested",reason="RestoreTestFailed",instance="a"}', values: '1x70' }
+      - { series: 'baton_archive_problem{mysql_cluster="archive",reason="SecretMissing",instance="a"}', values: '1x70' }
+      - { series: 'baton_standby_problem{mysql_cluster="behind",reason="Lagging",instance="a"}', values: '1x70' }
+      - { series: 'baton_standby_problem{mysql_cluster="sides",reason="BothPrimary",instance="a"}', values: '1x70' }
+      - { series: 'baton_standby_problem{mysql_cluster="new",reason="Copying",instance="a"}', values: '1x70' }
+      - { series: 'baton_instance_volume_used_bytes{mysql_cluster="disk",name="disk-1",instance="a"}', values: '86x70' }
+      - { series: 'baton_instance_volume_size_bytes{mysql_cluster="disk",name="disk-1",instance="a"}', values: '100x70' }
+    promql_expr_test:
+      - expr: count by (mysql_cluster, alertname) (ALERTS{alertstate="firing",mysql_cluster!=""})
+        eval_time: 65m
+        exp_samples:
+          - { labels: '{mysql_cluster="late", alertname="BatonBackupLate"}', value: 1 }
+          - { labels: '{mysql_cluster="tested", alertname="BatonRestoreTestFailed"}', value: 1 }
+          - { labels: '{mysql_cluster="archive", alertname="BatonArchiveStalled"}', value: 1 }
+          - { labels: '{mysql_cluster="behind", alertname="BatonStandbyNotReady"}', value: 1 }
+          - { labels: '{mysql_cluster="sides", alertname="BatonBothSidesWritable"}', value: 1 }
+          - { labels: '{mysql_cluster="disk", alertname="BatonVolumeNearlyFull"}', value: 1 }
 
   - name: a change of the leader interrupts no alert
     interval: 1m

@@ -9,7 +9,7 @@ use baton_api::v1alpha1::{
     mysql_failover::LostRole,
 };
 use baton_client::render::{
-    cluster::{advice, condition, last_was_switchover, next_steps, problems, quarantine_reason},
+    cluster::{advice, condition, next_steps, problems, quarantine_reason},
     health::{Finding, Health},
     instances::{inactive, rollout},
     pods::PodNames,
@@ -97,8 +97,7 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
             })
         };
         let message = |kind| condition(cluster, kind).map(|found| pods.in_text(&found.message)).unwrap_or_default();
-        let kind = if last_was_switchover(&status) { " (switchover)" } else { "" };
-        let last = status.last_failover.as_ref().map(|last| times::age(last.time.0, now) + kind);
+        let last = status.last_failover_time.as_ref().map(|time| times::age(time.0, now));
         let health = Health::of(cluster);
         let mut row = vec![
             cluster.name_any(),

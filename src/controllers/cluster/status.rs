@@ -8,7 +8,6 @@ pub(super) mod workload;
 
 use std::collections::BTreeMap;
 
-use baton_client::render::health::UNDER_MAINTENANCE;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -151,6 +150,7 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
     if let Some(last) = newer(input.last_switchover.as_ref(), previous.last_switchover.as_ref()) {
         status.last_switchover = Some(last.clone());
     }
+    status.last_failover_time = last_failover_time(input, previous);
     let mut wanted = wanted(input);
     // The task that maintains this condition runs only with the engine.
     if input.view.is_none() && previous.conditions.iter().any(|condition| condition.type_ == PROXY_READY) {
@@ -162,7 +162,25 @@ pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp
     if warning(input).is_none() {
         status.conditions.retain(|condition| condition.type_ != SPEC_WARNING);
     }
+    status.durable_until = match (is_durable(previous), is_durable(&status)) {
+        (_, true) => None,
+        (true, false) => Some(Time(now)),
+        (false, false) => previous.durable_until.clone(),
+    };
     status
+}
+
+fn is_durable(status: &MysqlClusterStatus) -> bool {
+    status.conditions.iter().any(|condition| condition.type_ == "Durable" && condition.status == "True")
+}
+
+/// Returns the start of the last failover that promoted a server. The two summaries of `input` come from the same
+/// records, so they name the same one if it is a switchover. The stored summaries can differ even then.
+fn last_failover_time(input: &StatusInput, previous: &MysqlClusterStatus) -> Option<Time> {
+    let promoted = [Phase::Writable, Phase::Completing, Phase::Succeeded].map(phase_name);
+    let last = input.last_failover.as_ref().filter(|last| promoted.contains(&last.phase.as_str()));
+    let last = last.filter(|last| input.last_switchover.as_ref().is_none_or(|it| it.record != last.record));
+    last.map(|last| last.time.0).max(previous.last_failover_time.as_ref().map(|time| time.0)).map(Time)
 }
 
 /// Checks whether a condition leaves a state that the user asked for. It then gets a new transition time even if it stays
@@ -247,7 +265,7 @@ pub(super) fn effective(spec: &MysqlClusterSpec) -> EffectiveSettings {
 fn server(view: &ServerView) -> ServerStatus {
     let mut problems = view.problems.clone();
     if view.maintenance {
-        problems.push(UNDER_MAINTENANCE.to_owned());
+        problems.push("under maintenance".to_owned());
     }
     if view.rebuilding {
         problems.push("being rebuilt from a clone; see status.quarantined".to_owned());
@@ -265,6 +283,8 @@ fn server(view: &ServerView) -> ServerStatus {
         region: view.region.clone(),
         state: format!("{:?}", view.state),
         tls: view.tls,
+        maintenance: view.maintenance,
+        not_replicating: view.not_replicating,
         problems,
     }
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use baton_client::render::health::{Health, Level};
+use jiff::Timestamp;
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{DeleteParams, Patch, PatchParams, Preconditions},
@@ -131,7 +132,7 @@ impl Members {
         let is_current = object.status["observedGeneration"].as_i64() == object.metadata.generation;
         let is_rejected = is_current && field("Stalled", "reason").is_some_and(|it| REJECTIONS.contains(&it));
         let status = MysqlClusterStatus::deserialize(&object.status).ok();
-        let health = Health::of_status(status.as_ref(), object.metadata.generation);
+        let health = Health::of_status(status.as_ref(), object.metadata.generation, Timestamp::now());
         let worst = health.findings.iter().find(|finding| finding.risk.level() != Level::Warning);
         let SpecSummary { paused, failover, routing } = &object.spec;
         let has_service = ["primaryService", "replicaService"].iter().any(|name| routing[name].is_string());

@@ -3,11 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use baton_client::render::{
-    cluster::{condition, last_was_switchover},
-    health::Level,
-    instances, record,
-};
+use baton_client::render::{cluster::condition, health::Level, instances, record};
 use jiff::Timestamp;
 
 use super::{
@@ -102,10 +98,9 @@ fn last_failover(cluster: &Cluster) -> Option<Timestamp> {
         let is_failover = it.spec.role == LostRole::Primary && !it.is_first_start() && !record::is_switchover(it);
         is_failover && record::phase(it).is_some_and(|phase| phase.promoted())
     };
-    // The status keeps its summary after the record has been deleted.
-    let status = cluster.object.status.as_ref().filter(|status| !last_was_switchover(status));
-    let summary = status.and_then(|status| status.last_failover.as_ref()).filter(|last| last.phase == "Succeeded");
-    cluster.records.iter().filter(counts).filter_map(MysqlFailover::began).chain(summary.map(|last| last.time.0)).max()
+    // The status keeps the time after the record has been deleted.
+    let stored = cluster.object.status.as_ref().and_then(|status| status.last_failover_time.as_ref());
+    cluster.records.iter().filter(counts).filter_map(MysqlFailover::began).chain(stored.map(|time| time.0)).max()
 }
 
 fn row(cluster: &Cluster, state: State, found: Vec<String>, now: Timestamp) -> Part {

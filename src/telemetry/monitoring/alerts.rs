@@ -1,7 +1,9 @@
 //! Prometheus alerts: one for each analysis code, and additional ones for the operator and for clusters.
 //!
 //! An analysis alert does not fire for a normal failover, because Baton resolves the problem before the alert's `for`
-//! duration has passed. `baton_cluster_health` is the source of the alerts that the essential set shares.
+//! duration has passed. `baton_cluster_health` is the source of the alerts that the essential set shares. It has the
+//! state of backups, volumes and standbys only once their controllers have written it to the status, so those alerts
+//! also read the controllers' own gauges.
 
 mod essential;
 
@@ -121,8 +123,8 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonClusterNotReady",
         severity: Severity::Critical,
         hold: "2m",
-        // The leader's own observation counts too, because it may be unable to write the status. The alert is suppressed
-        // while that of a critical analysis is firing for the same cluster.
+        // The condition adds the states that are no outage while they are short: a switchover, and the wait for the
+        // first probes. The alert is suppressed while that of a critical analysis is firing for the same cluster.
         expr: concat!(
             r#"(max by (@id) (baton_cluster_health{risk=~"NoWrites|NoConnections"} @leader) "#,
             r#"or max by (@id) (baton_cluster_condition{type="Ready"} @leader) < 1 "#,
@@ -234,10 +236,8 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonVolumeNearlyFull",
         severity: Severity::Major,
         hold: "5m",
-        // The first part only adds the name of the instance.
         expr: concat!(
             "max by (@id, name) (baton_instance_volume_used_bytes / baton_instance_volume_size_bytes) >= 0.85 ",
-            r#"and on (@id) baton_cluster_health{risk="VolumeFull"} "#,
             r#"or on (@id) max by (@id) (baton_cluster_health{risk="VolumeFull"} @leader)"#
         ),
         about: "The volume of an instance is more than 85% full. MySQL stops committing when it is full.",
@@ -274,7 +274,10 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonBackupLate",
         severity: Severity::Major,
         hold: "1h",
-        expr: r#"max by (@id) (baton_cluster_health{risk="BackupLate"} @leader)"#,
+        expr: concat!(
+            r#"max by (@id) (baton_cluster_health{risk="BackupLate"} @leader "#,
+            r#"or baton_backup_problem{reason!="RestoreTestFailed"} > 0 @leader)"#
+        ),
         about: "The cluster has no backup, its last backup has failed, or a scheduled one is overdue.",
         advice: "Read the BackedUp condition and the newest MysqlBackup.",
     },
@@ -282,7 +285,10 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonArchiveStalled",
         severity: Severity::Major,
         hold: "5m",
-        expr: r#"max by (@id) (baton_cluster_health{risk="ArchiveStalled"} @leader)"#,
+        expr: concat!(
+            r#"max by (@id) (baton_cluster_health{risk="ArchiveStalled"} @leader "#,
+            "or baton_archive_problem > 0 @leader)"
+        ),
         about: "The newest transactions cannot be restored from the repository.",
         advice: "Read the Archiving condition, which names the cause.",
     },
@@ -306,7 +312,10 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRestoreTestFailed",
         severity: Severity::Major,
         hold: "1m",
-        expr: r#"max by (@id) (baton_cluster_health{risk="RestoreTestFailed"} @leader)"#,
+        expr: concat!(
+            r#"max by (@id) (baton_cluster_health{risk="RestoreTestFailed"} @leader "#,
+            r#"or baton_backup_problem{reason="RestoreTestFailed"} > 0 @leader)"#
+        ),
         about: "The last restore test has failed, so a real restore may fail too.",
         advice: "Read status.backup.lastTest, fix the cause, and run kubectl baton backup --test.",
     },
@@ -322,7 +331,10 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonStandbyNotReady",
         severity: Severity::Major,
         hold: "5m",
-        expr: r#"max by (@id) (baton_cluster_health{risk="StandbyNotReady"} @leader)"#,
+        expr: concat!(
+            r#"max by (@id) (baton_cluster_health{risk="StandbyNotReady"} @leader "#,
+            r#"or baton_standby_problem{reason!~"Copying|Comparing|DryRun|BothPrimary"} > 0 @leader)"#
+        ),
         about: "The standby does not follow the primary side, or is more than maxLag behind. A promotion would lose the \
                 commits of the last baton_standby_lag_seconds.",
         advice: "Read the condition StandbyReady and status.standby.wouldLose.",
@@ -331,7 +343,10 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonBothSidesWritable",
         severity: Severity::Critical,
         hold: "1m",
-        expr: r#"max by (@id) (baton_cluster_health{risk="TwoPrimaries",code=""} @leader)"#,
+        expr: concat!(
+            r#"max by (@id) (baton_cluster_health{risk="TwoPrimaries",code=""} @leader "#,
+            r#"or baton_standby_problem{reason="BothPrimary"} > 0 @leader)"#
+        ),
         about: "The other side of spec.standby also reports that it is the primary. Only one side's writes can be kept.",
         advice: "Set spec.standby.role to Standby on the side that was replaced, or keep its clients away.",
     },

@@ -75,7 +75,7 @@ pub(crate) fn mysql_port() -> u16 {
     printcolumn(name = "Failover-Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"FailoverReady\")].status", description = "Whether a failover would succeed now; the FailoverReady condition gives details, including possible data loss"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason", priority = 1),
     printcolumn(name = "Epoch", type_ = "integer", json_path = ".status.epoch"),
-    printcolumn(name = "Last-Failover", type_ = "date", json_path = ".status.lastFailover.time"),
+    printcolumn(name = "Last-Failover", type_ = "date", json_path = ".status.lastFailoverTime", description = "Start of the last failover that promoted a server; switchovers do not count"),
     printcolumn(name = "Instances", type_ = "string", json_path = ".status.rollout.ready", description = "Number of working instances, out of spec.instances.count"),
     printcolumn(name = "Progress", type_ = "string", json_path = ".status.rollout.progress", description = "Current step of creating, scaling or updating the instances"),
     printcolumn(name = "Side", type_ = "string", json_path = ".status.standby.phase", priority = 1, description = "Role of a cluster with spec.standby or spec.import"),

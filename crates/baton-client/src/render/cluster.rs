@@ -83,16 +83,6 @@ pub fn next_steps(cluster: &MysqlCluster, finding: &Finding<'_>, now: Timestamp)
     }
 }
 
-/// Checks whether `status.lastFailover` describes a switchover.
-#[must_use]
-pub fn last_was_switchover(status: &MysqlClusterStatus) -> bool {
-    status
-        .last_failover
-        .as_ref()
-        .zip(status.last_switchover.as_ref())
-        .is_some_and(|(any, own)| any.record == own.record)
-}
-
 /// Prediction of what Baton would do if the primary died now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {

@@ -25,13 +25,13 @@ use baton_core::{
         status::ClusterView,
     },
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 pub use self::risk::{Area, Level, Risk};
 
-/// The entry of `status.servers[].problems` that marks a server under maintenance.
-pub const UNDER_MAINTENANCE: &str = "under maintenance";
+/// Time after the loss of lossless semi-sync from which an `AsFound` cluster counts as asynchronous by choice.
+const ASYNCHRONOUS_BY_CHOICE: SignedDuration = SignedDuration::from_hours(24);
 /// Used part of a volume from which it counts as nearly full, in percent.
 const VOLUME_FULL_PERCENT: u32 = 85;
 const NO_STATUS: &str = "no status yet; check that the operator is running and watches this namespace";
@@ -81,16 +81,16 @@ pub struct Health<'a> {
 }
 
 impl<'a> Health<'a> {
-    /// Evaluates a cluster.
+    /// Evaluates a cluster at the current time.
     #[must_use]
     pub fn of(cluster: &'a MysqlCluster) -> Self {
-        Self::of_status(cluster.status.as_ref(), cluster.metadata.generation)
+        Self::of_status(cluster.status.as_ref(), cluster.metadata.generation, Timestamp::now())
     }
 
     /// Evaluates the status of a cluster whose `metadata.generation` is `generation`.
     #[must_use]
-    pub fn of_status(status: Option<&'a MysqlClusterStatus>, generation: Option<i64>) -> Self {
-        let mut findings = status.map(|status| Status(status).findings(generation)).unwrap_or_default();
+    pub fn of_status(status: Option<&'a MysqlClusterStatus>, generation: Option<i64>, now: Timestamp) -> Self {
+        let mut findings = status.map(|status| Status(status).findings(generation, now)).unwrap_or_default();
         if status.and_then(|status| Status(status).condition("Ready")).is_none() {
             findings.insert(0, Finding::new(Risk::Unobserved, "Observing", NO_STATUS));
         }
@@ -142,7 +142,7 @@ impl<'a> Status<'a> {
         self.condition(kind).filter(|found| found.status == status)
     }
 
-    fn findings(self, generation: Option<i64>) -> Vec<Finding<'a>> {
+    fn findings(self, generation: Option<i64>, now: Timestamp) -> Vec<Finding<'a>> {
         let inactive = self.condition("Ready").and_then(|ready| match ready.reason.as_str() {
             "Creating" => Some(Finding::of_condition(Risk::Creating, ready)),
             "Stopped" => Some(Finding::of_condition(Risk::Stopped, ready)),
@@ -150,7 +150,7 @@ impl<'a> Status<'a> {
         });
         let is_creating = inactive.as_ref().is_some_and(|it| it.risk == Risk::Creating);
         let is_active = inactive.is_none();
-        let mut findings = inactive.map_or_else(|| self.of_active(generation), |only| vec![only]);
+        let mut findings = inactive.map_or_else(|| self.of_active(generation, now), |only| vec![only]);
         findings.extend(self.backups(is_active).chain(self.standby(is_active)));
         if let Some(problem) = self.0.rollout.as_ref().and_then(|rollout| rollout.problem.as_ref())
             && !findings
@@ -165,7 +165,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns the findings of a cluster that is neither being created nor stopped.
-    fn of_active(self, generation: Option<i64>) -> Vec<Finding<'a>> {
+    fn of_active(self, generation: Option<i64>, now: Timestamp) -> Vec<Finding<'a>> {
         let stalled = self.with("Stalled", "True");
         // The operator copies the reason of `Stalled` to `FailoverReady` only if it probes no server.
         let unmanaged = stalled.filter(|it| self.condition("FailoverReady").is_some_and(|own| own.reason == it.reason));
@@ -187,7 +187,7 @@ impl<'a> Status<'a> {
         } else {
             let is_explained = findings.iter().any(|it| it.risk <= Risk::NoWrites);
             findings.extend(self.writes(stalled).filter(|_| !is_explained));
-            findings.extend(self.failover().into_iter().chain(self.durability()).chain(self.replicas()));
+            findings.extend(self.failover().into_iter().chain(self.durability(now)).chain(self.replicas()));
         }
         findings.extend(self.quarantined().chain(self.volumes()));
         let hooks = self.condition("SpecWarning");
@@ -249,20 +249,22 @@ impl<'a> Status<'a> {
         Some(Finding::of_condition(risk, found))
     }
 
-    fn durability(self) -> Option<Finding<'a>> {
+    fn durability(self, now: Timestamp) -> Option<Finding<'a>> {
         // `Durable` describes new commits, so it applies only while the primary confirms some.
         self.with("Writable", "True")?;
         let found = self.with("Durable", "False")?;
         // Releases that did not write `status.effective` left semi-sync to the user by default.
         let as_found = self.0.effective.as_ref().is_none_or(|it| it.durability_mode == "AsFound");
-        let is_chosen = as_found && matches!(found.reason.as_str(), "Asynchronous" | "MayFallBack");
+        let until = self.0.durable_until.as_ref();
+        let was_durable = until.is_some_and(|until| now.duration_since(until.0) < ASYNCHRONOUS_BY_CHOICE);
+        let is_chosen = as_found && !was_durable && matches!(found.reason.as_str(), "Asynchronous" | "MayFallBack");
         (!is_chosen && !self.is_single()).then(|| Finding::of_condition(Risk::DataAtRisk, found))
     }
 
     /// Checks whether a server is expected not to replicate: it is under maintenance, joins, leaves or is quarantined.
     fn is_excused(self, server: &ServerStatus) -> bool {
         let instance = self.0.instances.iter().find(|it| it.address.as_ref() == Some(&server.address));
-        server.problems.iter().any(|it| it == UNDER_MAINTENANCE)
+        server.maintenance
             || instance.is_some_and(|it| it.membership != Membership::Member)
             || self.0.quarantined.iter().any(|it| it.address == server.address)
     }
@@ -281,16 +283,13 @@ impl<'a> Status<'a> {
             condition: broken,
             ..Finding::new(Risk::ReplicaDown, &it.state, it.problems.join("; "))
         };
-        // The condition lists the addresses of all replicas that do not replicate, whatever the cause.
-        let is_listed = |found: &Condition, it: &ServerStatus| found.message.contains(&it.address);
-        let is_covered = |found: &Condition| {
-            let mut listed = replicas().filter(|it| is_listed(found, it)).peekable();
-            listed.peek().is_some() && listed.all(|it| is_down(it) || self.is_excused(it))
-        };
+        // A status of an earlier release marks no server, and its condition is then reported as it is.
+        let mut marked = replicas().filter(|it| it.not_replicating).peekable();
+        let is_covered = marked.peek().is_some() && marked.all(|it| is_down(it) || self.is_excused(it));
         // No replica can replicate from a primary that is down, which has its own finding.
         let has_source = !self.0.servers.iter().any(|it| self.0.primary.as_ref() == Some(&it.address) && is_down(it));
         let others =
-            broken.filter(|it| has_source && !is_covered(it)).map(|it| Finding::of_condition(Risk::ReplicaDown, it));
+            broken.filter(|_| has_source && !is_covered).map(|it| Finding::of_condition(Risk::ReplicaDown, it));
         down.map(finding).chain(others).collect()
     }
 

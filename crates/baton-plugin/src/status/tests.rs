@@ -49,15 +49,6 @@ fn stopped_archiving_is_a_problem_in_the_list_and_in_the_details() {
 }
 
 #[test]
-fn list_marks_a_last_failover_that_was_a_switchover() {
-    let mut value = healthy();
-    let last = json!({ "record": "shop-6", "time": "2026-12-20T10:12:00Z", "phase": "Succeeded" });
-    (value["status"]["lastFailover"], value["status"]["lastSwitchover"]) = (last.clone(), last);
-    let text = list(&[cluster(value)], &[PodNames::default()], &StatusArgs::default(), now());
-    assert!(text.contains("6m (switchover)"), "{text}");
-}
-
-#[test]
 fn settings_in_effect_are_printed() {
     let mut value = healthy();
     value["status"]["effective"] = json!({ "durabilityMode": "SemiSync", "detectionTier": "Fast",
@@ -72,7 +63,11 @@ fn list_has_one_row_per_cluster() {
         value["metadata"]["name"] = json!(name);
         cluster(value)
     };
-    let all = [named(healthy(), "shop"), named(degraded(), "crm"), named(after_failover(), "billing")];
+    let mut billing = after_failover();
+    billing["status"]["lastFailoverTime"] = json!("2026-12-20T10:00:00Z");
+    // A later switchover does not show in the column LAST-FAILOVER.
+    billing["status"]["lastFailover"]["time"] = json!("2026-12-20T10:12:00Z");
+    let all = [named(healthy(), "shop"), named(degraded(), "crm"), named(billing, "billing")];
     let pods = vec![PodNames::default(); all.len()];
     let args = |everywhere, output| StatusArgs { cluster: None, everywhere, output };
     insta::assert_snapshot!("list", list(&all, &pods, &args(false, Output::Text), now()));

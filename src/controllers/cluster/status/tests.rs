@@ -34,6 +34,7 @@ fn server_view(text: &str, role: Role) -> ServerView {
         region: None,
         state: Reachability::Answering,
         writable: role == Role::Primary,
+        not_replicating: false,
         maintenance: false,
         rebuilding: false,
         tls: false,
@@ -149,6 +150,36 @@ fn problem_after_a_pause_does_not_have_the_age_of_the_pause() {
         status = render(&input, &status, at(second));
         let found = status.conditions.iter().find(|it| it.type_ == "FailoverReady").unwrap();
         assert_eq!(found.last_transition_time.0, at(since), "{reason}");
+    }
+}
+
+#[test]
+fn status_keeps_the_time_at_which_durability_was_lost() {
+    let (mut input, mut status) = (shown(), MysqlClusterStatus::default());
+    let steps = [(1, false, None), (2, true, None), (3, false, Some(3)), (4, false, Some(3)), (5, true, None)];
+    for (second, is_durable, until) in steps {
+        input.view.as_mut().unwrap().durable.value = Some(is_durable);
+        status = render(&input, &status, at(second));
+        assert_eq!(status.durable_until, until.map(at).map(Time), "{second}");
+    }
+}
+
+#[test]
+fn last_failover_time_counts_only_failovers_that_promoted_a_server() {
+    let mut status = MysqlClusterStatus::default();
+    for (second, phase, is_switchover, expected) in [
+        (1, "Succeeded", true, None),
+        (2, "Refused", true, None),
+        (3, "Writable", false, Some(3)),
+        (4, "Succeeded", true, Some(3)),
+        (5, "Failed", false, Some(3)),
+        (6, "Succeeded", false, Some(6)),
+    ] {
+        let (record, time) = (format!("shop-{second}"), Time(at(second)));
+        let last = FailoverSummary { record, time, phase: phase.to_owned(), from: None, to: None };
+        let last_switchover = is_switchover.then(|| last.clone());
+        status = render(&StatusInput { last_failover: Some(last), last_switchover, ..shown() }, &status, at(second));
+        assert_eq!(status.last_failover_time, expected.map(at).map(Time), "{second}");
     }
 }
 

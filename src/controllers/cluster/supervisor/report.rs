@@ -4,6 +4,7 @@
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use baton_client::records::history::summary;
+use jiff::Timestamp;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
 use crate::{
     controllers::{
         cluster::{
-            status::{Exported, Problem, Progress, StatusInput},
+            status::{Exported, Problem, Progress, StatusInput, render},
             status_writer::StatusWriter,
         },
         failover::{garbage_collection::GarbageCollector, orphans, switchovers::Switchovers},
@@ -37,6 +38,7 @@ use crate::{
     engine::cluster::RETRY_MS,
     mysql::dialect::quarantine,
     telemetry::event::{Event, analysis::AnalysisChanged, cluster::ClusterViewChanged, quarantine::QuarantineChanged},
+    v1alpha1::MysqlClusterStatus,
 };
 
 /// Interval at which the primary Service is read back and compared with the spec.
@@ -128,13 +130,13 @@ impl StatusReporter {
         }
         let routing = engine.and_then(|engine| engine.routing.borrow().clone());
         let leads = self.shared.leads();
-        self.shared.metrics.leads_cluster(&self.key, leads);
+        self.report_leadership(leads);
         if leads {
             self.route(routing.as_ref(), view.as_ref(), engine).await;
-            // Delete old MysqlFailover records only after every MysqlSwitchover shows its outcome. An unfinished
-            // switchover whose record is gone would be started again.
             // A pod can get another address and stay the primary.
             let has_pods = engine.is_some_and(|engine| engine.desired.borrow().policy.has_pods());
+            // Delete old MysqlFailover records only after every MysqlSwitchover shows its outcome. An unfinished
+            // switchover whose record is gone would be started again.
             if self.sync_switchovers(resources, view.as_ref().filter(|_| !has_pods)).await {
                 self.collector.collect(resources).await;
             }
@@ -165,6 +167,19 @@ impl StatusReporter {
             view.warnings.splice(..0, engine.hooks.warnings(&resources.objects, engine.pool.as_ref()));
         }
         self.publish_status(resources, view, routes, conflict);
+    }
+
+    /// Exports whether this process leads the cluster. The leader's health metric follows the status that it wants to
+    /// write, so that the alerts also fire while the API server refuses the write.
+    fn report_leadership(&self, leads: bool) {
+        let input = self.status.subscribe();
+        let renderer = move |stored: &MysqlClusterStatus| {
+            // The channel is closed once this reporter has ended.
+            let input = input.has_changed().ok().and_then(|_| input.borrow().clone())?;
+            Some(render(&input, stored, Timestamp::now()))
+        };
+        self.shared.metrics.leads_cluster(&self.key, leads);
+        self.shared.metrics.status_renderer(&self.key, leads.then_some(renderer));
     }
 
     /// Withdraws the promise of a failover while a hook vetoes it, or clients could not follow it.

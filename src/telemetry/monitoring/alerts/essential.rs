@@ -35,12 +35,7 @@ pub(super) const SUMMARIES: [Alert; 3] = [
         name: "BatonDataAtRisk",
         severity: Severity::Major,
         hold: "5m",
-        // The status of an `AsFound` cluster does not show that it had lossless semi-sync yesterday.
-        expr: concat!(
-            r#"max by (@id, code) (baton_cluster_health{risk=~"DataAtRisk|Diverging"} @leader) "#,
-            r#"or on (@id) (max by (@id) (baton_cluster_condition{type="Durable"} @leader) == 0 "#,
-            r#"and max by (@id) (max_over_time(baton_cluster_condition{type="Durable"}[1d])) == 1)"#
-        ),
+        expr: r#"max by (@id, code) (baton_cluster_health{risk=~"DataAtRisk|Diverging"} @leader)"#,
         about: "Some transactions may exist on only one server.",
         advice: ADVICE,
     },

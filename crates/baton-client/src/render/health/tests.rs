@@ -24,9 +24,13 @@ fn status(changed: &[&str]) -> Value {
     })
 }
 
+fn now() -> Timestamp {
+    SINCE.parse().unwrap()
+}
+
 fn risks(status: &Value) -> Vec<Risk> {
     let status = serde_json::from_value(status.clone()).unwrap();
-    Health::of_status(Some(&status), Some(2)).findings.iter().map(|it| it.risk).collect()
+    Health::of_status(Some(&status), Some(2), now()).findings.iter().map(|it| it.risk).collect()
 }
 
 fn rollout(ready: &str) -> Value {
@@ -83,7 +87,7 @@ fn each_condition_has_its_risk() {
 
 #[test]
 fn unobserved_cluster_is_not_healthy() {
-    assert_eq!(Health::of_status(None, Some(1)).level(), Level::Unknown);
+    assert_eq!(Health::of_status(None, Some(1), now()).level(), Level::Unknown);
     assert_eq!(risks(&json!({})), [Risk::Unobserved]);
     let mut stale = status(&[]);
     stale["observedGeneration"] = json!(1);
@@ -104,18 +108,31 @@ fn asynchronous_replication_and_a_single_instance_are_choices() {
 }
 
 #[test]
+fn loss_of_semi_sync_that_baton_does_not_manage_is_a_risk_for_a_day() {
+    let mut lost = status(&["Durable False Asynchronous"]);
+    lost["effective"]["durabilityMode"] = json!("AsFound");
+    lost["durableUntil"] = json!("2026-12-17T10:00:01Z");
+    assert_eq!(risks(&lost), [Risk::DataAtRisk]);
+    lost["durableUntil"] = json!("2026-12-17T10:00:00Z");
+    assert_eq!(risks(&lost), []);
+}
+
+#[test]
 fn missing_failover_comes_before_the_replica_that_causes_it() {
-    let mut frozen = status(&["FailoverReady False CannotFence", "Replicating False NotReplicating c:1"]);
+    let mut frozen = status(&["FailoverReady False CannotFence", "Replicating False NotReplicating"]);
     frozen["servers"][2]["state"] = json!("Unreachable");
+    frozen["servers"][2]["notReplicating"] = json!(true);
     assert_eq!(risks(&frozen), [Risk::NoFailover, Risk::ReplicaDown]);
 }
 
 #[test]
 fn maintenance_excuses_only_its_own_server() {
-    for (listed, expected) in [("c:1", &[][..]), ("b:1, c:1", &[Risk::ReplicaDown][..])] {
-        let mut stopped = status(&[&format!("Replicating False NotReplicating {listed}")]);
-        stopped["servers"][2]["state"] = json!("Unreachable");
-        stopped["servers"][2]["problems"] = json!([UNDER_MAINTENANCE]);
+    for (is_other_stopped, expected) in [(false, &[][..]), (true, &[Risk::ReplicaDown][..])] {
+        // The error of a receiver can name another server as its source.
+        let mut stopped = status(&["Replicating False NotReplicating c:1 cannot connect to b:1"]);
+        stopped["servers"][1]["notReplicating"] = json!(is_other_stopped);
+        stopped["servers"][2]["notReplicating"] = json!(true);
+        stopped["servers"][2]["maintenance"] = json!(true);
         assert_eq!(risks(&stopped), expected);
     }
 }

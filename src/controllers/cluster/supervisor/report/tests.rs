@@ -3,11 +3,12 @@
 use super::*;
 use crate::{
     controllers::{
-        cluster::status::tests::view,
+        cluster::status::tests::{shown, view},
         routing::services::{ServiceConfig, ServiceRole},
     },
     core::{model::id::Epoch, report::status::AnalysisView},
     testing::api_server::ApiServer,
+    v1alpha1::MysqlCluster,
 };
 
 fn key() -> ClusterKey {
@@ -39,6 +40,27 @@ fn analyses_are_frozen_during_a_recovery() {
     let code = |epoch| freeze_analyses(&wrong("Other", epoch), Some(&begun)).into_owned().analyses.swap_remove(0).code;
     assert_eq!([Some(Epoch(1)), Some(Epoch(2)), None].map(code), ["DeadPrimary", "Other", "Other"]);
     assert_eq!(*freeze_analyses(&begun, Some(&wrong("Other", None))), begun);
+}
+
+#[tokio::test]
+async fn health_metric_of_the_leader_does_not_wait_for_a_status_write() {
+    let server = ApiServer::new();
+    let report = report(&server);
+    let metrics = Arc::clone(&report.shared.metrics);
+    let mut stored = MysqlCluster::new("shop", serde_json::from_str("{}").unwrap());
+    stored.status = Some(render(&shown(), &MysqlClusterStatus::default(), Timestamp::now()));
+    metrics.export_health(watch::channel(BTreeMap::from([(key(), Arc::new(stored))])).1).unwrap();
+    let mut input = shown();
+    let readiness = &mut input.view.as_mut().unwrap().readiness;
+    (readiness.ready, readiness.reason) = (false, "NoCandidate");
+    report.status.send_replace(Some(input));
+    let has_risk = || metrics.text().unwrap().contains(r#"risk="NoFailover""#);
+    for leads in [true, false, true] {
+        report.report_leadership(leads);
+        assert_eq!(has_risk(), leads);
+    }
+    drop(report);
+    assert!(!has_risk(), "the last observation of a reporter that has ended is out of date");
 }
 
 #[tokio::test]
