@@ -201,6 +201,7 @@ fn server(
             Reach::Failing(_) => Reachability::Unreachable,
         },
         writable: state.answering().is_some_and(|seen| seen.settings.writable()),
+        not_replicating: is_not_replicating(snapshot, addr, state),
         maintenance: policy.maintenance.contains(addr),
         rebuilding: policy.rebuilding.contains(addr),
         tls: seen.is_some_and(|seen| seen.setup.tls),
@@ -281,9 +282,7 @@ fn replicating(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> ConditionVa
         return ConditionValue::new(None, "NoPrimary", NO_PRIMARY);
     };
     let replicas = members(snapshot).filter(|(addr, _)| *addr != primary);
-    let broken = replicas.clone().filter(|(addr, state)| {
-        !state.answering().is_some_and(replicates) || receiver_errors::is_stalled(snapshot, addr)
-    });
+    let broken = replicas.clone().filter(|(addr, state)| is_not_replicating(snapshot, addr, state));
     let broken: Vec<_> = broken.map(|(addr, _)| addr.to_string()).collect();
     match (replicas.count(), broken.is_empty()) {
         (0, _) => ConditionValue::new(Some(false), "NoReplicas", format!("primary {primary} has no replicas")),
@@ -300,6 +299,12 @@ fn replicating(snapshot: &Snapshot, primary: Option<&ServerAddr>) -> ConditionVa
             ),
         ),
     }
+}
+
+/// Checks whether a server should replicate from the primary, but does not or does not respond.
+fn is_not_replicating(snapshot: &Snapshot, addr: &ServerAddr, state: &ServerState) -> bool {
+    let is_replica = snapshot.primary.as_ref().is_some_and(|primary| primary != addr);
+    is_replica && (!state.answering().is_some_and(replicates) || receiver_errors::is_stalled(snapshot, addr))
 }
 
 fn replicates(seen: &Observation) -> bool {

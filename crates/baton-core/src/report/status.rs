@@ -71,6 +71,8 @@ pub struct ServerView {
     pub state: Reachability,
     /// Whether clients can write to the server.
     pub writable: bool,
+    /// Whether the server is not the primary, and does not replicate or does not respond.
+    pub not_replicating: bool,
     /// Whether the server is under maintenance.
     pub maintenance: bool,
     /// Whether the server is being rebuilt from another server's data, which excludes it from other actions.

@@ -112,6 +112,10 @@ pub struct MysqlClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub semi_sync: Option<SemiSyncStatus>,
 
+    /// Time at which the condition Durable stopped being True. Absent while it is True, and if it never was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durable_until: Option<Time>,
+
     /// Values in effect for the settings whose defaults depend on spec.instances, whether or not the spec sets them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effective: Option<EffectiveSettings>,
@@ -124,6 +128,10 @@ pub struct MysqlClusterStatus {
     /// Summary of the most recent failover or switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<FailoverSummary>,
+
+    /// Start of the most recent failover that promoted a server. Switchovers do not count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_failover_time: Option<Time>,
 
     /// Summary of the most recent switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -247,6 +255,15 @@ pub struct ServerStatus {
     /// Disabled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tls: bool,
+
+    /// True if the server is under maintenance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub maintenance: bool,
+
+    /// True if the server is not the primary, and does not replicate or does not respond. The condition Replicating is
+    /// then False.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_replicating: bool,
 
     /// Descriptions of the server's current problems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
