@@ -82,10 +82,13 @@ struct Summary {
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct SpecSummary {
     paused: Value,
     failover: Value,
+    domain: Value,
+    other_domains: Value,
+    queries: Value,
     routing: Value,
 }
 
@@ -134,7 +137,7 @@ impl Members {
         let status = MysqlClusterStatus::deserialize(&object.status).ok();
         let health = Health::of_status(status.as_ref(), object.metadata.generation, Timestamp::now());
         let worst = health.findings.iter().find(|finding| finding.risk.level() != Level::Warning);
-        let SpecSummary { paused, failover, routing } = &object.spec;
+        let SpecSummary { paused, failover, routing, .. } = &object.spec;
         let has_service = ["primaryService", "replicaService"].iter().any(|name| routing[name].is_string());
         let responds = object.status["servers"].as_array().into_iter().flatten().any(|it| it["state"] == "Answering");
         // A primary that rejects Baton, or that only Baton cannot reach, may still serve its clients.
@@ -168,7 +171,7 @@ impl Members {
         existing: Option<&Member>,
     ) -> Result<bool, CallError> {
         let manifest = self.manifest(name, (listed, &Details::default()), template.clone(), existing);
-        self.send(name, manifest, existing).await
+        self.send(name, &manifest, existing).await
     }
 
     /// Builds the manifest for [`Members::send`].
@@ -207,10 +210,10 @@ impl Members {
     pub(super) async fn send(
         &mut self,
         name: &str,
-        manifest: Manifest,
+        manifest: &Manifest,
         existing: Option<&Member>,
     ) -> Result<bool, CallError> {
-        let Some(text) = manifest.text else { return Ok(false) };
+        let Some(text) = &manifest.text else { return Ok(false) };
         // Force only for an object that was listed. If a user has created one since, the apply must not overwrite its
         // fields.
         let mut params = PatchParams::apply(MANAGER);
@@ -218,6 +221,25 @@ impl Members {
         let applied = call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(text))).await?;
         self.applied.insert(name.to_owned(), (manifest.hash, applied.metadata.generation));
         Ok(true)
+    }
+
+    /// Applies `manifest` to an existing cluster, but keeps the stored values of the fields that select its routes.
+    /// Returns whether that succeeded. The chart's policy refuses a new route, which must not hold back a change of the
+    /// servers.
+    pub(super) async fn send_with_stored_routes(&mut self, name: &str, manifest: &Manifest) -> bool {
+        self.applied.remove(name);
+        let Ok(stored) = call("read the MysqlCluster", self.api.get(name)).await else { return false };
+        let parsed = manifest.text.as_ref().and_then(|text| serde_json::from_str::<Value>(text.get()).ok());
+        let mut kept = parsed.unwrap_or_default();
+        let Some(spec) = kept.get_mut("spec").and_then(Value::as_object_mut) else { return false };
+        let SpecSummary { domain, other_domains, queries, routing, .. } = stored.spec;
+        let fields = [("domain", domain), ("otherDomains", other_domains), ("queries", queries), ("routing", routing)];
+        for (field, value) in fields {
+            spec.remove(field);
+            spec.extend((!value.is_null()).then(|| (field.to_owned(), value)));
+        }
+        let params = PatchParams::apply(MANAGER).force();
+        call("apply the MysqlCluster", self.api.patch(name, &params, &Patch::Apply(kept))).await.is_ok()
     }
 
     /// Turns `switches` off in a cluster whose manifest cannot be applied, and changes nothing else.

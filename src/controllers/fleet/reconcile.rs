@@ -10,7 +10,7 @@ use super::{source, template};
 use crate::{
     controllers::{
         fleet::{
-            members::{Member, Members, inventory_field_in, yaml_boolean_problem},
+            members::{Manifest, Member, Members, inventory_field_in, yaml_boolean_problem},
             resource::{Fleet, Fleets, SyncResult},
         },
         routing::retire::delete_routes,
@@ -22,7 +22,7 @@ use crate::{
         report::reason::Reason,
     },
     engine::ports::Clock,
-    k8s::deadline::call,
+    k8s::deadline::{CallError, call},
     v1alpha1::{LABEL_FLEET, MysqlCluster},
 };
 
@@ -141,7 +141,7 @@ impl FleetController {
         problem
     }
 
-    /// Creates or updates the clusters that the inventory lists. Also returns the names of those that are up to date.
+    /// Creates or updates the clusters that the inventory lists. Also returns the names of those that were applied.
     async fn apply(
         &mut self,
         fleet: &Fleet,
@@ -168,17 +168,42 @@ impl FleetController {
                 let applied = async {
                     let template = template::render(fleet.parse_template(), name, listed, details)?;
                     let manifest = self.members.manifest(name, (listed, details), template, member);
-                    self.members.send(name, manifest, member).await.map_err(|error| error.to_string())?;
-                    let Some(member) = member else { return Ok(()) };
-                    self.members.release(name, member).await.map_err(|error| error.to_string())
+                    self.send(name, &manifest, member).await.map_err(|error| error.to_string())
                 };
                 match applied.await {
-                    Ok(()) => drop(current.insert(name.clone())),
+                    Ok(refusal) => {
+                        current.insert(name.clone());
+                        if let Some(error) = refusal {
+                            problems.push(format!("MysqlCluster {name} is updated, but keeps its routes: {error}"));
+                        }
+                    }
                     Err(error) => problems.push(format!("MysqlCluster {name}: {error}")),
                 }
             }
         }
         (problems, current)
+    }
+
+    /// Applies the manifest of one cluster. Returns the API server's refusal if only the routes were left unchanged.
+    async fn send(
+        &mut self,
+        name: &str,
+        manifest: &Manifest,
+        member: Option<&Member>,
+    ) -> Result<Option<CallError>, CallError> {
+        let sent = self.members.send(name, manifest, member).await;
+        let Some(member) = member else { return sent.map(|_| None) };
+        let refusal = match sent {
+            Ok(_) => None,
+            Err(error) => {
+                if !error.is_forbidden() || !Box::pin(self.members.send_with_stored_routes(name, manifest)).await {
+                    return Err(error);
+                }
+                Some(error)
+            }
+        };
+        self.members.release(name, member).await?;
+        Ok(refusal)
     }
 
     /// Deletes the fleet's clusters that the inventory no longer lists, as far as `spec.prune` allows. Returns the number

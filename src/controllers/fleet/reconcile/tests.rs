@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::testing::api_server::ApiServer;
+use crate::testing::api_server::{ApiServer, Fault};
 
 struct Fixture {
     server: ApiServer,
@@ -133,4 +133,27 @@ async fn cluster_whose_archiving_has_stopped_is_unprotected() {
         fixture.server.put("mysqlclusters", &cluster);
     }
     assert_eq!(fixture.sync(&json!({}), &seeds(&["shop", "crm"])).await.unprotected, ["shop: SecretMissing"]);
+}
+
+#[tokio::test]
+async fn cluster_whose_new_domain_is_refused_still_gets_its_new_servers() {
+    let template = json!({ "routing": { "dns": { "server": "ns.invalid:53", "zone": "example" } } });
+    let row = |host: &str, domain: &str| json!({ "name": "shop", "host": host, "domain": domain });
+    let crm = json!({ "name": "crm", "host": "crm" });
+    let mut fixture = Fixture::start(&template).await;
+    fixture.sync(&template, &web(json!([row("old", "a.example"), crm])).await).await;
+    let mut expected = fixture.cluster("shop").unwrap()["spec"].clone();
+    expected["servers"] = json!([{ "host": "new-1", "port": 3306 }, { "host": "new-2", "port": 3306 }]);
+
+    // The fake API server has no admission policies, so a fault refuses the manifest with the new domains.
+    let mut refusal = Some(Fault::Refuse(403));
+    fixture.server.set_faults(move |call| refusal.take_if(|_| call.writes() && call.name == "shop"));
+    let source = web(json!([row("new-1", "b.example"), row("new-2", "c.example"), crm])).await;
+    let problems = fixture.sync(&template, &source).await.problems;
+    assert_eq!(fixture.cluster("shop").unwrap()["spec"], expected);
+    let cause = "failed to apply the MysqlCluster: injected fault (403)";
+    assert_eq!(problems, [format!("MysqlCluster shop is updated, but keeps its routes: {cause}")]);
+
+    assert_eq!(fixture.sync(&template, &source).await.reason, "InStep");
+    assert_eq!(fixture.cluster("shop").unwrap()["spec"]["domain"], "b.example");
 }
