@@ -9,6 +9,7 @@ mod order;
 mod outage;
 mod poll;
 mod runner;
+mod sidecars;
 pub(crate) mod spec;
 mod unrecorded;
 mod variables;

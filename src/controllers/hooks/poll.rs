@@ -4,7 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{HookContext, NO_JOBS, dispatch::Dispatch, order::Position, unrecorded::event_id, variables::variables};
+use super::{
+    HookContext, NO_JOBS, dispatch::Dispatch, order::Position, sidecars, unrecorded::event_id, variables::variables,
+};
 use crate::{
     controllers::{
         failover::records::hooks::HookRunState,
@@ -21,7 +23,7 @@ use crate::{
         deadline::CallError,
         jobs::{
             self, Jobs, Outcome, Task, Work,
-            diagnostics::{Log, PodResult, exit_code, pod_result},
+            diagnostics::{Log, PodResult, exit_code, has_only_sidecars, pod_result},
             pod::{Setup, text},
         },
     },
@@ -125,6 +127,8 @@ pub(super) struct RunState {
     refused: Option<String>,
     /// Reference to the log of a successful hook run without a termination message. Set until that log has been read.
     unread: Option<Log>,
+    /// UID of the run's own Job, if only a sidecar still ran in its pod at the last poll.
+    lingering: Option<String>,
 }
 
 impl RunState {
@@ -141,6 +145,7 @@ impl RunState {
             had_pod: false,
             refused: None,
             unread: None,
+            lingering: None,
         }
     }
 
@@ -177,6 +182,13 @@ impl RunState {
             if let Some(said) = jobs.read(&context.key.namespace, log).await {
                 (self.ran.said, self.unread) = (Some(context.desired.borrow().connect.redact(&said)), None);
             }
+        }
+    }
+
+    /// Arranges the end of a finished run's Job, if a sidecar keeps it running.
+    pub(super) fn end_sidecars(&mut self, context: &HookContext, record: &str) {
+        if let Some((name, uid)) = self.ran.job.clone().zip(self.lingering.take()) {
+            sidecars::delete_later(context, record, name, uid);
         }
     }
 
@@ -275,14 +287,16 @@ impl RunState {
 
     /// Returns the outcome of the Job `uid` as its newest pod shows it.
     async fn read_pod(&mut self, call: &Call<'_>, outcome: Outcome, uid: Option<&str>) -> Outcome {
-        let mut code = None;
+        let (mut code, mut lingers) = (None, false);
         let redacted = |it: PodResult| PodResult { said: it.said.map(|said| call.desired.connect.redact(&said)), ..it };
         let pods = async {
             let pod = call.jobs().newest_pod(&call.context.key.namespace, uid?).await?;
             code = pod.as_ref().ok().and_then(exit_code);
+            lingers = pod.as_ref().is_ok_and(has_only_sidecars);
             Some(pod.map(|pod| redacted(pod_result(&pod))))
         };
         let outcome = self.refine(outcome, call.is_blocking(), pods).await;
+        self.lingering = uid.filter(|_| lingers).map(str::to_owned);
         // A sidecar can keep the pod, and so the Job, from ever failing. The Job explains a kill by a signal better.
         match (code.filter(|_| ended(&outcome).is_none() && call.retries() == 0), &self.pod_message) {
             (Some(1..128), Some(message)) => Outcome::Failed(without_prefix(message).to_owned()),

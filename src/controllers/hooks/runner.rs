@@ -174,6 +174,7 @@ impl HookRunner {
         if all {
             // Read the pod logs only after all hook runs have finished, so that reading them delays no other hook.
             join_all(self.runs.iter_mut().map(|state| state.read_log(&self.context))).await;
+            self.runs.iter_mut().for_each(|state| state.end_sidecars(&self.context, &recovery.record));
         }
         let ran: Vec<_> = required.iter().map(|index| self.runs[*index].ran.clone()).collect();
         let written = match &recovery.switchover {

@@ -332,6 +332,38 @@ async fn own_container_decides_beside_a_sidecar_that_never_ends() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn job_that_a_sidecar_keeps_running_is_deleted_only_if_the_record_has_its_result() {
+    for (is_stored, sidecar_ends) in [(true, false), (true, true), (false, false)] {
+        let (server, hooks) = Fixture::new().await.lead();
+        let refused = Recovery { phase: Phase::Refused, ..failover(&[Event::PostUnsuccessfulFailover]) };
+        let record = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFailover",
+            "metadata": { "name": refused.record, "namespace": "default" }, "status": { "epoch": 7 },
+            "spec": { "clusterName": "shop", "cause": { "analysis": "Forced", "reason": "drill" } } });
+        server.put("mysqlfailovers", &record);
+        server.set_faults(move |call| {
+            (!is_stored && call.resource == "mysqlfailovers" && call.writes()).then_some(Fault::Refuse(503))
+        });
+        let mut outcomes = hooks.follow(&refused.record, &refused, None);
+        let job = wait_for_calls(&server, Verb::Create, 1).await;
+        end_pod(&server, &job, &uid(&server, &job), "said");
+        let ended = server.object("pods", "default", &format!("{job}-1")).unwrap();
+        let mut pod = ended.clone();
+        pod["spec"] = json!({ "containers": [{ "name": "istio-proxy" }, { "name": "hook" }] });
+        pod["status"]["phase"] = json!("Running");
+        let sidecar = json!({ "name": "istio-proxy", "state": { "running": {} } });
+        pod["status"]["containerStatuses"].as_array_mut().unwrap().push(sidecar);
+        server.put("pods", &pod);
+        timeout(Duration::from_secs(10), outcomes.wait_for(|now| *now == [Outcome::Succeeded])).await.unwrap().unwrap();
+        if sidecar_ends {
+            server.put("pods", &ended);
+        }
+        sleep(Duration::from_secs(15)).await;
+        let is_deleted = server.object("jobs", "default", &job).is_none();
+        assert_eq!(is_deleted, is_stored && !sidecar_ends, "{is_stored} {sidecar_ends}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn veto_in_a_namespace_without_jobs_is_known_in_advance() {
     let (server, hooks) = Fixture::new().await.lead();
     server.set_faults(|call| (call.resource == "jobs").then_some(Fault::Refuse(403)));

@@ -294,9 +294,7 @@ fn is_leftover(job: &Job, pods: &[Pod]) -> bool {
         if !is_unfinished(job) {
             return status.conditions.iter().flatten().any(|it| it.type_ == "DisruptionTarget" && it.status == "True");
         }
-        let mut states = status.container_statuses.iter().flatten().flat_map(|container| &container.state);
-        let has_only_sidecars = diagnostics::exit_code(pod).is_some() && states.any(|state| state.running.is_some());
-        has_only_sidecars || status.phase.is_none_or(|phase| phase == "Pending")
+        diagnostics::has_only_sidecars(pod) || status.phase.is_none_or(|phase| phase == "Pending")
     };
     let is_own = |pod: &&Pod| pod.labels().get("batch.kubernetes.io/controller-uid") == job.metadata.uid.as_ref();
     may_be_leftover(job) && pods.iter().filter(is_own).all(is_useless)

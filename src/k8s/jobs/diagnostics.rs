@@ -104,6 +104,12 @@ pub(crate) fn exit_code(pod: &Pod) -> Option<i32> {
     statuses.iter().filter_map(code).find(|code| own == 0 && *code != 0).or(Some(own))
 }
 
+/// Checks whether a pod's own container has ended while another container still runs.
+pub(crate) fn has_only_sidecars(pod: &Pod) -> bool {
+    let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    exit_code(pod).is_some() && statuses.flat_map(|status| &status.state).any(|state| state.running.is_some())
+}
+
 pub(crate) fn pod_result(pod: &Pod) -> PodResult {
     let succeeded = pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Succeeded"));
     let (succeeded, container) = (succeeded || exit_code(pod) == Some(0), own_container(pod));
