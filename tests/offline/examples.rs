@@ -44,6 +44,19 @@ fn refused_examples_are_refused_with_their_message() {
 }
 
 #[test]
+fn stored_cluster_with_init_sql_beside_servers_stays_editable() {
+    let example = refused().into_iter().find(|example| example.file.contains("init-sql-beside-servers")).unwrap();
+    for stored in &example.objects {
+        let mut edited = stored.clone();
+        edited["spec"]["instances"]["count"] = 5.into();
+        assert_eq!(broken(&edited, Some(stored)), [""; 0]);
+        let mut without = stored.clone();
+        without["spec"]["instances"]["initSql"] = Value::Array(Vec::new());
+        assert_eq!(broken(stored, Some(&without)).len(), 1, "an update must not add the scripts");
+    }
+}
+
+#[test]
 fn accepted_examples_are_accepted() {
     for example in accepted() {
         for object in &example.objects {
