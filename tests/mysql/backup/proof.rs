@@ -5,7 +5,7 @@ use std::fs;
 use baton::{
     backup::{
         plan::Target,
-        protocol::{Need, RestoreOrder},
+        protocol::{Need, RestoreOrder, Summary},
     },
     testing::series::Series,
 };
@@ -37,10 +37,11 @@ async fn corrupt_segment_and_other_data_fail_the_test_and_end_the_range() {
 
     // The check of the hashes alone comes to the same result.
     fs::remove_dir_all(lab.objects().join("findings")).unwrap();
+    lab.assignment.revision = "without findings".into();
+    let offers = |summary: &Summary| summary.ranges.iter().any(|range| (range.from..=range.until).contains(&time));
+    archiver.reports(&lab, "the damaged time", offers).await;
     assert!(archiver.command(&["verify"]).unwrap_err().to_string().contains("damaged: 1"));
-    lab.assignment.revision = "after the check".into();
-    let ranges = archiver.reports(&lab, "the ranges", |it| it.open).await.ranges;
-    assert!(ranges.iter().all(|range| !(range.from..=range.until).contains(&time)), "{ranges:?}");
+    archiver.reports(&lab, "the finding, without a new assignment", |it| it.open && !offers(it)).await;
 
     lab.topology.servers[1]
         .query("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; UPDATE app.t SET data = 'drifted' WHERE id = 7")

@@ -14,6 +14,7 @@ use crate::{
     Result,
     catalog::{Catalog, Reach},
     estimate::Basis,
+    findings::{self, Finding},
     inventory, locate,
     plan::Target,
     protocol::{Assignment, Need, Stored, Summary},
@@ -23,6 +24,8 @@ use crate::{
 
 /// Time between two surveys while nothing changes.
 const INTERVAL: Duration = Duration::from_secs(900);
+/// Time between two checks for findings that another process has stored, such as `baton repository verify`.
+const FINDINGS_INTERVAL: Duration = Duration::from_secs(15);
 /// Duration below which a scan is cheap enough to run for every survey.
 const QUICK: Duration = Duration::from_secs(3);
 /// Pause after a slower scan, as a multiple of that scan's duration.
@@ -84,6 +87,7 @@ impl Survey<'_> {
 
     /// Reports a catalog, and waits until the next survey is due.
     async fn conclude(&mut self, catalog: Result<Catalog>, assignment: &Assignment, prunes: bool) {
+        let known = catalog.as_ref().map(|catalog| catalog.findings.clone()).unwrap_or_default();
         let reported = async { self.report(catalog?, assignment, prunes).await };
         let (pause, unpassed) = match reported.await {
             Ok(unpassed) => (INTERVAL, unpassed),
@@ -97,6 +101,7 @@ impl Survey<'_> {
             () = self.archiver.changed.notified() => {}
             () = self.archiver.until(|new| new.revision != assignment.revision) => {}
             () = passes(self.archiver, unpassed) => {}
+            () = Box::pin(new_finding(self.repository, &known)) => {}
         }
     }
 
@@ -140,6 +145,16 @@ impl Survey<'_> {
         };
         self.outline = self.outline.is_some().then_some(catalog);
         Ok(unpassed)
+    }
+}
+
+/// Waits until the repository has a finding that is not among the `known` ones.
+async fn new_finding(repository: &Repository, known: &[Finding]) {
+    loop {
+        sleep(FINDINGS_INTERVAL).await;
+        if findings::list(repository).await.is_ok_and(|all| all.iter().any(|it| !known.contains(it))) {
+            return;
+        }
     }
 }
 
