@@ -143,7 +143,10 @@ fn names_an_expired_archive(pair: &Pair, bucket: &Bucket) {
 fn promotes_across_a_crash(pair: &Pair) {
     let (east, west) = (&pair.east, &pair.west);
     pair.case("a MysqlUser and the proxy wait on the standby");
-    west.apply_resource("MysqlUser", "reports", &json!({ "clusterName": "shop" }));
+    for side in [east, west] {
+        side.apply_resource("MysqlUser", "reports", &json!({ "clusterName": "shop" }));
+    }
+    east.wait_for_user("reports");
     until("the reason", || {
         let reason = text(&condition(&west.get("mysqlusers", "reports")?, "Ready")["reason"]);
         ensure(reason == "ClusterNotReady", reason)
@@ -168,5 +171,10 @@ fn promotes_across_a_crash(pair: &Pair) {
     west.wait_for_user("reports");
     let message = text(&condition(&west.get("mysqlusers", "reports").unwrap(), "Ready")["message"]);
     assert!(message.contains("warning: each side of spec.standby generates another password"), "{message}");
+    for password in [east, west].map(|side| side.secret("reports")["password"].clone()) {
+        let mut secret = west.secret("reports");
+        secret.insert("password".to_owned(), password);
+        assert_eq!(until("a login with each side's password", || west.log_in(&secret)), "reports@%");
+    }
     pair.assert_in_step(west, east);
 }
