@@ -24,10 +24,10 @@ if [ -n "$first" ]; then
   exit
 fi
 failed=0
-# The first seed of each range, and its share in percent. The ranges that fail most often come first.
+# The first seed of each range, and its share in parts of 120. The ranges that fail most often come first.
 for kind in 90000000:20 190000000:5 180000000:5 170000000:5 160000000:5 150000000:5 140000000:5 120000000:5 130000000:5 110000000:5 100000000:5 60000000:5 50000000:5 40000000:5 30000000:5 20000000:5 \
   70000000:8 80000000:2 10000000:5 140000:5 1:5; do
-  share=$((seeds * ${kind#*:} / 100))
+  share=$((seeds * ${kind#*:} / 120))
   [ "$share" = 0 ] || sweep "$share" "${kind%:*}" || failed=1
 done
 exit "$failed"
