@@ -3,7 +3,7 @@
 //! end.
 //!
 //! `make test-faults` runs all scenarios, `make test-faults FAULTS=F01,F05` runs a selection, and `make test` runs a
-//! few. Each scenario prints a table row. docs/testing.md lists them.
+//! few. Each scenario prints a table row.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test")]
 #![allow(missing_docs, unreachable_pub, clippy::print_stdout, clippy::print_stderr, reason = "a test that reports")]
 

@@ -1,7 +1,7 @@
 //! Tests of request prioritization.
 //!
 //! The last test simulates the loss of a zone: 40 clusters lose their primaries at once, and the API server handles 50
-//! writes per second, one at a time (F54). The engine and the code for records, routing and status are the production
+//! writes per second, one at a time. The engine and the code for records, routing and status are the production
 //! code.
 
 use std::{
@@ -75,8 +75,8 @@ fn failover_writes_are_classified_as_urgent() {
     }
 }
 
-/// 1,000 clusters lose their primaries at once, and the API server handles 50 writes per second, one at a time
-/// (F54). Record writes must not queue behind Events, and must complete in arrival order.
+/// 1,000 clusters lose their primaries at once, and the API server handles 50 writes per second, one at a time.
+/// Record writes must not queue behind Events, and must complete in arrival order.
 #[tokio::test(start_paused = true)]
 async fn events_do_not_delay_the_records_of_1000_failovers() {
     let server = Arc::new(Semaphore::new(1));
