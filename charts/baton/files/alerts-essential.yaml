@@ -18,12 +18,7 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster, code)
       (baton_cluster_health{risk=~"DataAtRisk|Diverging"} unless on (cluster, mysql_cluster, job, instance)
-      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) or on
-      (cluster, mysql_cluster) (max by (cluster, mysql_cluster)
-      (baton_cluster_condition{type="Durable"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
-      == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) == 0 and max by
-      (cluster, mysql_cluster)
-      (max_over_time(baton_cluster_condition{type="Durable"}[1d])) == 1)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
@@ -108,11 +103,10 @@ groups:
   - alert: BatonVolumeNearlyFull
     expr: >-
       max by (cluster, mysql_cluster, name) (baton_instance_volume_used_bytes /
-      baton_instance_volume_size_bytes) >= 0.85 and on (cluster, mysql_cluster)
-      baton_cluster_health{risk="VolumeFull"} or on (cluster, mysql_cluster) max by (cluster,
-      mysql_cluster) (baton_cluster_health{risk="VolumeFull"} unless on (cluster,
-      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
-      baton_cluster_leader == 1))
+      baton_instance_volume_size_bytes) >= 0.85 or on (cluster, mysql_cluster) max by
+      (cluster, mysql_cluster) (baton_cluster_health{risk="VolumeFull"} unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
@@ -124,7 +118,9 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="BackupLate"} unless
       on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
-      (cluster, mysql_cluster) baton_cluster_leader == 1))
+      (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_backup_problem{reason!="RestoreTestFailed"} > 0 unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1h
     labels:
       severity: warning
@@ -136,7 +132,9 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="ArchiveStalled"}
       unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
-      (cluster, mysql_cluster) baton_cluster_leader == 1))
+      (cluster, mysql_cluster) baton_cluster_leader == 1) or baton_archive_problem > 0
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
@@ -161,7 +159,10 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="RestoreTestFailed"}
       unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
-      on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      on (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_backup_problem{reason="RestoreTestFailed"} > 0 unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader
+      == 1))
     for: 1m
     labels:
       severity: warning
@@ -173,7 +174,10 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="StandbyNotReady"}
       unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
-      on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      on (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_standby_problem{reason!~"Copying|Comparing|DryRun|BothPrimary"} > 0 unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
+      baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
@@ -185,7 +189,10 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster)
       (baton_cluster_health{risk="TwoPrimaries",code=""} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
-      and on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_standby_problem{reason="BothPrimary"} > 0 unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader ==
+      1))
     for: 1m
     labels:
       severity: critical

@@ -1126,11 +1126,10 @@ groups:
   - alert: BatonVolumeNearlyFull
     expr: >-
       max by (cluster, mysql_cluster, name) (baton_instance_volume_used_bytes /
-      baton_instance_volume_size_bytes) >= 0.85 and on (cluster, mysql_cluster)
-      baton_cluster_health{risk="VolumeFull"} or on (cluster, mysql_cluster) max by (cluster,
-      mysql_cluster) (baton_cluster_health{risk="VolumeFull"} unless on (cluster,
-      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
-      baton_cluster_leader == 1))
+      baton_instance_volume_size_bytes) >= 0.85 or on (cluster, mysql_cluster) max by
+      (cluster, mysql_cluster) (baton_cluster_health{risk="VolumeFull"} unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster,
+      mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
@@ -1176,7 +1175,9 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="BackupLate"} unless
       on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
-      (cluster, mysql_cluster) baton_cluster_leader == 1))
+      (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_backup_problem{reason!="RestoreTestFailed"} > 0 unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 1h
     labels:
       severity: warning
@@ -1188,7 +1189,9 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="ArchiveStalled"}
       unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and on
-      (cluster, mysql_cluster) baton_cluster_leader == 1))
+      (cluster, mysql_cluster) baton_cluster_leader == 1) or baton_archive_problem > 0
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
@@ -1222,7 +1225,10 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="RestoreTestFailed"}
       unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
-      on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      on (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_backup_problem{reason="RestoreTestFailed"} > 0 unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader
+      == 1))
     for: 1m
     labels:
       severity: warning
@@ -1245,7 +1251,10 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster) (baton_cluster_health{risk="StandbyNotReady"}
       unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
-      on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      on (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_standby_problem{reason!~"Copying|Comparing|DryRun|BothPrimary"} > 0 unless on (cluster,
+      mysql_cluster, job, instance) (baton_cluster_leader == 0 and on (cluster, mysql_cluster)
+      baton_cluster_leader == 1))
     for: 5m
     labels:
       severity: warning
@@ -1257,7 +1266,10 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster)
       (baton_cluster_health{risk="TwoPrimaries",code=""} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
-      and on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1) or
+      baton_standby_problem{reason="BothPrimary"} > 0 unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader ==
+      1))
     for: 1m
     labels:
       severity: critical

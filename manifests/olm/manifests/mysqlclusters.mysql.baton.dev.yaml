@@ -39,7 +39,8 @@ spec:
     - jsonPath: .status.epoch
       name: Epoch
       type: integer
-    - jsonPath: .status.lastFailover.time
+    - description: Start of the last failover that promoted a server; switchovers do not count
+      jsonPath: .status.lastFailoverTime
       name: Last-Failover
       type: date
     - description: Number of working instances, out of spec.instances.count
@@ -3354,6 +3355,12 @@ spec:
               optionalOldSelf: true
               rule: "!(has(self.failover.export) && has(self.failover.export.s3) && !has(self.failover.export.encryption) && !(has(self.failover.export.unencrypted) && self.failover.export.unencrypted) && !(has(self.backup) && has(self.backup.encryption))) || oldSelf.hasValue() && has(oldSelf.value().failover.export) && has(oldSelf.value().failover.export.s3) && !has(oldSelf.value().failover.export.encryption) && !(has(oldSelf.value().failover.export.unencrypted) && oldSelf.value().failover.export.unencrypted) && !(has(oldSelf.value().backup) && has(oldSelf.value().backup.encryption))"
             - message: >-
+                instances.initSql cannot be combined with servers or podSelector, because the
+                instances clone those servers; remove it, and run the scripts with kubectl baton
+                sql
+              optionalOldSelf: true
+              rule: "!(has(self.instances) && has(self.instances.initSql) && size(self.instances.initSql) > 0 && (has(self.servers) || has(self.podSelector))) || oldSelf.hasValue() && has(oldSelf.value().instances) && has(oldSelf.value().instances.initSql) && size(oldSelf.value().instances.initSql) > 0 && (has(oldSelf.value().servers) || has(oldSelf.value().podSelector))"
+            - message: >-
                 backup.image is required without instances; set it to a MySQL image with the
                 version of the servers
               rule: "!has(self.backup) || has(self.backup.image) || has(self.instances)"
@@ -3576,6 +3583,12 @@ spec:
                   DNS name that applications use to reach the primary, from spec.domain or
                   spec.queries.domain.
                 type: string
+              durableUntil:
+                description: >-
+                  Time at which the condition Durable stopped being True. Absent while it is
+                  True, and if it never was.
+                format: date-time
+                type: string
               effective:
                 description: >-
                   Values in effect for the settings whose defaults depend on spec.instances,
@@ -3728,6 +3741,12 @@ spec:
                 - record
                 - time
                 type: object
+              lastFailoverTime:
+                description: >-
+                  Start of the most recent failover that promoted a server. Switchovers do not
+                  count.
+                format: date-time
+                type: string
               lastSwitchover:
                 description: Summary of the most recent switchover.
                 properties:
@@ -4226,6 +4245,14 @@ spec:
                     environment:
                       description: Environment, from spec.queries.environment.
                       type: string
+                    maintenance:
+                      description: True if the server is under maintenance.
+                      type: boolean
+                    notReplicating:
+                      description: |-
+                        True if the server is not the primary, and does not replicate or does not respond. The condition Replicating is
+                        then False.
+                      type: boolean
                     problems:
                       description: Descriptions of the server's current problems.
                       items:
