@@ -75,7 +75,7 @@ pub(crate) fn mysql_port() -> u16 {
     printcolumn(name = "Failover-Ready", type_ = "string", json_path = ".status.conditions[?(@.type==\"FailoverReady\")].status", description = "Whether a failover would succeed now; the FailoverReady condition gives details, including possible data loss"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason", priority = 1),
     printcolumn(name = "Epoch", type_ = "integer", json_path = ".status.epoch"),
-    printcolumn(name = "Last-Failover", type_ = "date", json_path = ".status.lastFailover.time"),
+    printcolumn(name = "Last-Failover", type_ = "date", json_path = ".status.lastFailoverTime", description = "Start of the last failover that promoted a server; switchovers do not count"),
     printcolumn(name = "Instances", type_ = "string", json_path = ".status.rollout.ready", description = "Number of working instances, out of spec.instances.count"),
     printcolumn(name = "Progress", type_ = "string", json_path = ".status.rollout.progress", description = "Current step of creating, scaling or updating the instances"),
     printcolumn(name = "Side", type_ = "string", json_path = ".status.standby.phase", priority = 1, description = "Role of a cluster with spec.standby or spec.import"),
@@ -95,6 +95,7 @@ pub(crate) fn mysql_port() -> u16 {
 #[x_kube(validation = ("!has(self.routing) || !has(self.routing.dns) || has(self.routing.dns.name) || has(self.domain) || has(self.queries) && has(self.queries.domain)", "routing.dns requires routing.dns.name or spec.domain, or else queries.domain"))]
 #[x_kube(validation = ("!has(self.routing) || has(self.instances) && !has(self.servers) && !has(self.podSelector) || (has(self.routing.primaryService) || !has(self.routing.primaryServiceOptions)) && (has(self.routing.replicaService) || !has(self.routing.replicaServiceOptions))", "routing.primaryServiceOptions requires routing.primaryService, and routing.replicaServiceOptions requires routing.replicaService"))]
 #[x_kube(validation = export::key_rule())]
+#[x_kube(validation = backup::newly("has(self.instances) && has(self.instances.initSql) && size(self.instances.initSql) > 0 && (has(self.servers) || has(self.podSelector))", "instances.initSql cannot be combined with servers or podSelector, because the instances clone those servers; remove it, and run the scripts with kubectl baton sql"))]
 #[x_kube(validation = ("!has(self.backup) || has(self.backup.image) || has(self.instances)", "backup.image is required without instances; set it to a MySQL image with the version of the servers"))]
 #[x_kube(validation = ("!has(self.restore) || has(self.instances) && !has(self.servers) && !has(self.podSelector)", "restore requires instances, without servers or podSelector"))]
 #[x_kube(validation = ("!has(self.restore) || has(oldSelf.restore)", "restore cannot be added to an existing cluster; create a new MysqlCluster with another name"))]
