@@ -213,6 +213,8 @@ impl Drop for Cluster {
             return self.diagnose();
         }
         self.case("delete the namespace");
+        // Kubernetes deletes a namespace's pods minutes before its other objects, and the operator would try to recreate them.
+        run("kubectl", &["delete", "mysqlclusters", "--all", "--namespace", &self.namespace, "--wait=false"], "");
         run("kubectl", &["delete", "namespace", &self.namespace, "--wait=false", "--ignore-not-found"], "");
     }
 }
