@@ -66,7 +66,10 @@ async fn runbook_goes_from_the_inventory_to_the_chat_message() {
     }
     let consul = apply_example(&site, platform, &dns, &pay).await;
     let fleet = async || fixture.kubernetes.get("MysqlFleet", "runbook").await.unwrap().unwrap().data["status"].take();
-    fixture.until("one protected cluster", async || equal(&fleet().await["protected"], &1)).await;
+    fixture.condition("pay-1", "FailoverReady", "True", "Ready").await;
+    // A failover would start, but the account lacks the role and the grants for the epoch, so the health is major.
+    let lacks_rights = async || fleet().await["unprotected"].to_string().contains("pay-1: MissingRights");
+    fixture.until("the missing rights", lacks_rights).await;
     assert_contains(&fleet().await["unprotected"], &["other: "]);
     assert_eq!(fixture.cluster("pay-1").await.labels()["example.com/business-line"], "Retail");
     site.ready_jobs(2).await;
