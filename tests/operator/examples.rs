@@ -116,8 +116,8 @@ impl Kubectl {
                 unless("template", "  template: {}\n"),
             )
         } else {
-            let servers = unless("servers|podSelector", "  servers: [{host: db-1}]\n");
-            (CLUSTER, servers, unless("credentials", "  credentials: {secretName: shop}\n"))
+            let servers = unless("servers|podSelector|instances", "  servers: [{host: db-1}]\n");
+            (CLUSTER, servers, unless("credentials|instances", "  credentials: {secretName: shop}\n"))
         };
         self.apply(&format!("{head}{first}{second}{fields}"))
     }
