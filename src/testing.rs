@@ -21,7 +21,6 @@ mod priority;
 pub mod process;
 pub mod proxy;
 pub mod proxy_pods;
-#[doc(hidden)]
 pub mod readers;
 mod reservation;
 pub mod revisions;

@@ -15,7 +15,6 @@ use baton::{
 };
 
 /// Returns the target with this name.
-#[must_use]
 pub fn find(name: &str) -> Option<fn(&[u8])> {
     match name {
         "mha" => Some(mha_file),

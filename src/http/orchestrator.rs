@@ -249,7 +249,6 @@ fn table() -> Table {
 }
 
 /// Returns the description of every API call.
-#[must_use]
 pub fn calls() -> Vec<Call> {
     table().calls
 }

@@ -19,7 +19,6 @@ mod plan;
 mod recovery;
 mod redirects;
 mod risk;
-#[doc(hidden)]
 pub mod source;
 mod state;
 mod text;
@@ -214,7 +213,6 @@ type Shared = Arc<Live>;
 
 /// Builds the router for the pages under `/web/` and a redirect from `/`. Live update streams end when `stop` is
 /// canceled.
-#[doc(hidden)]
 pub fn router<W: source::Source + Clusters>(shared: Arc<W>, stop: CancellationToken) -> Router {
     let live = Live::start(shared.clone(), shared, stop);
     // Do not compress server-sent events, because the compressor would buffer and delay them.

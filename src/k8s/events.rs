@@ -44,7 +44,6 @@ impl fmt::Debug for Events {
 }
 
 /// Builds the reference by which an Event names one of Baton's custom resources.
-#[must_use]
 pub fn reference(kind: &str, namespace: &str, name: &str, uid: Option<&str>) -> ObjectReference {
     ObjectReference {
         api_version: Some(format!("{GROUP}/{VERSION}")),

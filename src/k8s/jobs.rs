@@ -90,7 +90,6 @@ pub enum Outcome {
 
 /// Returns the deterministic name of a Job. It is unique for each combination of the owner's `uid`, `record` and
 /// `purpose`. `purpose` must have at most 10 letters.
-#[must_use]
 pub fn name(uid: &str, record: &str, purpose: &str) -> String {
     let mut number = Fnv(0xcbf2_9ce4_8422_2325);
     for part in [uid, record, purpose] {
@@ -146,7 +145,6 @@ pub(crate) fn explain(error: &CallError) -> String {
 }
 
 /// Builds the Job object for `task`.
-#[must_use]
 pub fn job(setup: &Setup, task: &Task<'_>) -> Job {
     let labels = [(LABEL_CLUSTER, task.key.name.as_str()), (LABEL_RECORD, task.record)];
     let labels = labels.into_iter().chain(task.hook.map(|hook| (LABEL_HOOK, hook)));
@@ -189,7 +187,6 @@ impl std::fmt::Debug for Jobs {
 
 impl Jobs {
     /// Creates a client whose Jobs use the settings in `setup`.
-    #[must_use]
     pub fn new(client: &Client, setup: Setup) -> Self {
         Self { client: client.clone(), setup }
     }
@@ -276,7 +273,6 @@ fn same(found: &Job, wanted: &Job, varies: bool) -> bool {
 }
 
 /// Derives the progress of a Job from its status.
-#[must_use]
 pub fn outcome(job: &Job) -> Outcome {
     let Some(status) = &job.status else { return Outcome::Pending };
     let ended = |kind: &str| {

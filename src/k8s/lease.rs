@@ -45,7 +45,6 @@ pub struct Settings {
 
 /// Returns a holder identity that is unique to this run of the process. The pod name alone is not enough, because a
 /// restarted process can have the same one.
-#[must_use]
 pub fn identity(pod_name: &str) -> String {
     // `RandomState` is seeded from the operating system's random number generator.
     let number = RandomState::new().hash_one(pod_name);
@@ -53,7 +52,6 @@ pub fn identity(pod_name: &str) -> String {
 }
 
 /// Extracts the pod name from a holder identity.
-#[must_use]
 pub fn pod(identity: &str) -> &str {
     identity.rsplit_once('_').map_or(identity, |(pod, _)| pod)
 }
@@ -83,7 +81,6 @@ pub struct Leader {
 
 impl Leader {
     /// Returns a handle that counts as the leader only while `outer` does too.
-    #[must_use]
     pub fn within(self, outer: &Self) -> Self {
         Self { outer: Some(outer.standing.clone()), ..self }
     }
@@ -94,7 +91,6 @@ impl Leader {
     }
 
     /// Returns the current state of the election.
-    #[must_use]
     pub fn standing(&self) -> ElectionState {
         self.standing.borrow().clone()
     }
@@ -155,7 +151,6 @@ pub struct Elector<C> {
 impl<C: Clock> Elector<C> {
     /// Creates an elector and the handle that reports whether it is the leader. `client` should be built from a
     /// [`lease_config`](super::client::lease_config).
-    #[must_use]
     pub fn new(client: Client, settings: Settings, clock: Arc<C>) -> (Self, Leader) {
         let api: Api<Lease> = Api::namespaced(client, &settings.namespace);
         let machine = Election::new(&settings.identity, settings.timing);
@@ -185,7 +180,6 @@ impl<C: Clock> Elector<C> {
     /// its validity from before the last renewal that it has seen, so together they exclude every other identity.
     ///
     /// A joint Lease must expire. Never cancel the token of [`Self::run`], because the others may still be acting.
-    #[must_use]
     pub fn joint(self) -> Self {
         Self { joint: true, machine: self.machine.joint(), ..self }
     }

@@ -68,7 +68,6 @@ impl<K: ResourceExt> Mirror<K> {
     }
 
     /// Checks whether a complete list has been received. Before that, the absence of an object means nothing.
-    #[must_use]
     pub fn complete(&self) -> bool {
         self.complete
     }

@@ -45,7 +45,6 @@ pub enum Recoveries {
 
 impl Recoveries {
     /// Checks whether automatic recoveries are enabled.
-    #[must_use]
     pub fn enabled(&self) -> bool {
         *self == Self::Enabled
     }
@@ -72,7 +71,6 @@ impl std::fmt::Debug for Switch {
 
 impl Switch {
     /// Creates the switch for the installation whose Lease has this namespace and name.
-    #[must_use]
     pub fn new(client: &Client, namespace: &str, lease: &str) -> Self {
         let (api, name) = (Api::namespaced(client.clone(), namespace), format!("{lease}-recoveries"));
         Self { api, namespace: namespace.to_owned(), name, audit_entries: watch::Sender::new(Vec::new()) }
@@ -126,7 +124,6 @@ impl Switch {
     }
 
     /// Returns the audit entries of the switch, oldest first. They are up to date only while `follow` is running.
-    #[must_use]
     pub fn audit_entries(&self) -> Vec<AuditEntry> {
         self.audit_entries.borrow().clone()
     }

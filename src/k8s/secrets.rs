@@ -84,7 +84,6 @@ pub enum SecretError {
 
 impl SecretError {
     /// Returns the CamelCase reason for conditions, Events and metrics.
-    #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
             Self::InvalidName(_) => "InvalidSpec",
@@ -129,7 +128,6 @@ impl Loaded {
     }
 
     /// Returns the name of the Secret.
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }

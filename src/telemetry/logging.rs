@@ -37,7 +37,6 @@ pub enum Format {
 
 impl Format {
     /// Returns the text format if standard error is a terminal, otherwise JSON.
-    #[must_use]
     pub fn automatic() -> Self {
         if stderr().is_terminal() { Self::Text } else { Self::Json }
     }

@@ -83,7 +83,6 @@ pub enum RecoveryOutcome {
 
 impl RecoveryOutcome {
     /// Returns the outcome for a terminal phase, and `None` for any other phase.
-    #[must_use]
     pub fn of(phase: Phase) -> Option<Self> {
         match phase {
             Phase::Succeeded => Some(Self::Succeeded),
@@ -121,7 +120,6 @@ impl WriteOutcome {
     const ALL: [Self; 4] = [Self::Applied, Self::Conflict, Self::Refused, Self::Failed];
 
     /// Returns the value for metric labels and log fields.
-    #[must_use]
     pub fn label(self) -> &'static str {
         match self {
             Self::Applied => "applied",

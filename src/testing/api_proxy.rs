@@ -112,7 +112,6 @@ impl ApiProxy {
     }
 
     /// Returns a kubeconfig that points to this proxy.
-    #[must_use]
     pub fn kubeconfig(&self) -> String {
         let named = |key: &str, value: Value| json!([{ "name": "proxy", key: value }]);
         let config = json!({
@@ -141,7 +140,6 @@ impl ApiProxy {
     }
 
     /// Returns all write requests except those for Leases, oldest first.
-    #[must_use]
     pub fn writes(&self) -> Vec<Written> {
         lock(&self.state.writes).clone()
     }

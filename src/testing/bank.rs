@@ -92,14 +92,11 @@ impl Bank {
     }
 
     /// Like [`Self::start`], for [`TABLES`] that exist. The clients use `logins` in turn.
-    #[must_use]
     pub fn on_tables(logins: &[OptsBuilder], clients: u32, pause: Duration) -> Self {
         Self::with_lifetime(logins, clients, pause, Duration::MAX)
     }
 
     /// Like [`Self::on_tables`]. Each client replaces its connection after `lifetime`, as a pool does.
-    #[doc(hidden)]
-    #[must_use]
     pub fn with_lifetime(logins: &[OptsBuilder], clients: u32, pause: Duration, lifetime: Duration) -> Self {
         let mut bank = Self { transfers: Arc::default(), stop: CancellationToken::new(), tasks: JoinSet::new() };
         let tls = SslOpts::default().with_danger_accept_invalid_certs(true).with_danger_skip_domain_validation(true);

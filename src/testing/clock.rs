@@ -38,7 +38,6 @@ impl Clock {
     }
 
     /// Returns the environment variables that make a process use this clock.
-    #[must_use]
     pub fn environment(&self) -> [String; 2] {
         [format!("LD_PRELOAD={}", self.library.display()), format!("BATON_CLOCK={}", self.file.display())]
     }

@@ -5,7 +5,6 @@ use std::{io, path::Path};
 use super::process::run;
 
 /// Returns the reason why `what` cannot be installed, or `None` if it can.
-#[must_use]
 pub fn missing(what: &str) -> Option<String> {
     let there = run("micromamba", &["--version"]).is_ok();
     (!there).then(|| format!("micromamba is required to install {what}, but was not found"))

@@ -69,7 +69,6 @@ impl Consul {
     }
 
     /// Returns the value of a key, or `None` if it does not exist.
-    #[must_use]
     pub fn read(&self, key: &str) -> Option<String> {
         let (token, url) = (format!("X-Consul-Token: {MASTER}"), format!("{}/v1/kv/{key}?raw", self.url));
         run("curl", &["-sSf", "-H", &token, &url]).ok()

@@ -36,7 +36,6 @@ impl Folder {
     }
 
     /// Returns the path of the directory.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.0
     }

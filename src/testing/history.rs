@@ -140,7 +140,6 @@ pub struct Verdict {
 impl History {
     /// Returns the periods in which a single server confirmed writes, in order. More changes of server than the test
     /// caused, or a return to an earlier server, indicate that two servers were writable at once (I3).
-    #[must_use]
     pub fn reigns(&self) -> Vec<Reign> {
         let mut reigns: Vec<Reign> = Vec::new();
         for attempt in self.acknowledged_in_order() {
@@ -161,7 +160,6 @@ impl History {
     }
 
     /// Returns one gap for each change of the server that confirms writes, in order.
-    #[must_use]
     pub fn gaps(&self) -> Vec<Gap> {
         let reigns = self.reigns();
         reigns.iter().zip(reigns.iter().skip(1)).map(|(old, new)| self.gap(old, new)).collect()
@@ -169,7 +167,6 @@ impl History {
 
     /// Returns the start and end, in microseconds, of each interval between consecutive confirmed writes that ends
     /// after `since_us`.
-    #[must_use]
     pub fn pauses(&self, since_us: u64) -> Vec<(u64, u64)> {
         let times: Vec<u64> = self.acknowledged_in_order().iter().map(|attempt| attempt.end_us).collect();
         let pauses = times.iter().copied().zip(times.iter().copied().skip(1));
@@ -178,13 +175,11 @@ impl History {
 
     /// Returns the longest interval between confirmed writes that ends after `since_us`, in milliseconds. Returns
     /// `None` if no write was confirmed after `since_us`.
-    #[must_use]
     pub fn longest_pause_ms(&self, since_us: u64) -> Option<f64> {
         self.pauses(since_us).into_iter().map(|(start, end)| end - start).max().map(ms)
     }
 
     /// Returns the time of the first write after `since_us` that a server other than `server` confirmed.
-    #[must_use]
     pub fn first_from_another(&self, server: &str, since_us: u64) -> Option<u64> {
         let name = |attempt: &Attempt| self.servers.get(usize::from(attempt.server));
         let another = |attempt: &&Attempt| name(attempt).is_some_and(|name| name != server);
@@ -193,7 +188,6 @@ impl History {
     }
 
     /// Returns the numbers of confirmed, rejected and unknown inserts, in that order.
-    #[must_use]
     pub fn counts(&self) -> (u64, u64, u64) {
         self.attempts.iter().fold((0, 0, 0), |(yes, no, unknown), attempt| match attempt.outcome {
             Outcome::Acknowledged => (yes + 1, no, unknown),
@@ -203,7 +197,6 @@ impl History {
     }
 
     /// Returns the highest recorded sequence number of each writer.
-    #[must_use]
     pub fn last_sent(&self) -> BTreeMap<u32, u64> {
         let mut last = BTreeMap::new();
         for Attempt { row, .. } in &self.attempts {
@@ -214,7 +207,6 @@ impl History {
     }
 
     /// Returns the totals of the run.
-    #[must_use]
     pub fn summary(&self) -> Summary {
         let (acknowledged, refused, unknown) = self.counts();
         Summary {
@@ -230,7 +222,6 @@ impl History {
     }
 
     /// Compares the recorded outcomes with the rows that are `present` on the final primary.
-    #[must_use]
     pub fn check(&self, present: &BTreeSet<RowId>) -> Verdict {
         let mut verdict = Verdict::default();
         let mut outcomes = BTreeMap::new();
@@ -272,7 +263,6 @@ impl History {
 }
 
 /// Converts microseconds to fractional milliseconds.
-#[must_use]
 pub fn ms(us: u64) -> f64 {
     let us = u32::try_from(us).unwrap_or(u32::MAX);
     f64::from(us) / 1000.0

@@ -50,7 +50,6 @@ pub struct HookJobs {
 
 impl HookJobs {
     /// Watches the Jobs in the namespace of `kubernetes` until the returned value is dropped.
-    #[must_use]
     pub fn watch(kubernetes: &Kubernetes) -> Self {
         let jobs: Api<Job> = Api::namespaced(kubernetes.client().clone(), kubernetes.namespace());
         let seen = Arc::<Mutex<Seen>>::default();
@@ -68,7 +67,6 @@ impl HookJobs {
     }
 
     /// Returns a value for `spec.hooks` with one hook for each event.
-    #[must_use]
     pub fn hooks() -> Value {
         let hook = |(event, _): &(&str, &str)| {
             let job = json!({ "image": "localhost/tools", "command": ["true"] });
@@ -126,7 +124,6 @@ impl Drop for HookJobs {
 }
 
 /// Formats one line per event with the median and maximum delay until its Job existed.
-#[must_use]
 pub fn told(delays_ms: &[(&str, f64)]) -> Vec<String> {
     let line = |(event, _): &(&'static str, &str)| {
         let of = delays_ms.iter().filter(|(of, _)| of == event).map(|(_, ms)| *ms);

@@ -36,7 +36,6 @@ impl std::fmt::Debug for JobRunner {
 impl JobRunner {
     /// Creates a runner for the Jobs in the namespace of `kubernetes`. It ignores the image and runs `program` with the
     /// Job's arguments. Logs are written to `folder`.
-    #[must_use]
     pub fn new(kubernetes: &Kubernetes, program: &Path, folder: &Path) -> Self {
         let jobs = Api::namespaced(kubernetes.client().clone(), kubernetes.namespace());
         let (program, folder) = (program.to_owned(), folder.to_owned());
@@ -44,7 +43,6 @@ impl JobRunner {
     }
 
     /// Sets additional environment variables, as `NAME=value`, for processes that start later.
-    #[must_use]
     pub fn with(mut self, environment: &[&str]) -> Self {
         self.environment = environment.iter().map(|text| (*text).to_owned()).collect();
         self
@@ -117,7 +115,6 @@ impl JobRunner {
     }
 
     /// Returns the log of a Job.
-    #[must_use]
     pub fn log(&self, job: &str) -> String {
         std::fs::read_to_string(self.log_of(job)).unwrap_or_default()
     }

@@ -67,7 +67,6 @@ struct Node {
 impl Kubelet {
     /// Starts running the Job pods in `namespace` with `program`. `claims` maps PersistentVolumeClaim names to
     /// directories. Each pod logs to a file in `folder` that is named after the pod.
-    #[must_use]
     pub fn start(
         client: &Client,
         namespace: &str,

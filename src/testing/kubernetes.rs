@@ -206,13 +206,11 @@ impl Kubernetes {
     }
 
     /// Returns the namespace.
-    #[must_use]
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 
     /// Returns the underlying client.
-    #[must_use]
     pub fn client(&self) -> &Client {
         &self.client
     }
@@ -319,7 +317,6 @@ impl Kubernetes {
 }
 
 /// Checks whether `object` has the condition `kind` with status True.
-#[must_use]
 pub fn condition(object: &DynamicObject, kind: &str) -> bool {
     let conditions = object.data.pointer("/status/conditions").and_then(Value::as_array);
     let holds = |condition: &Value| {
@@ -410,7 +407,6 @@ impl Operator {
 
     /// Returns the state of the process and the end of its log, for failure messages. The newest line comes first,
     /// because CI truncates long output.
-    #[must_use]
     pub fn report(&self) -> String {
         let mut running = lock(&self.running);
         let state = match (running.process.is_running(), running.process.exit_code()) {
@@ -425,7 +421,6 @@ impl Operator {
     }
 
     /// Returns the process ID.
-    #[must_use]
     pub fn pid(&self) -> u32 {
         lock(&self.running).process.pid()
     }
@@ -442,7 +437,6 @@ impl Operator {
     ///
     /// # Errors
     /// Fails if killing or waiting fails.
-    #[doc(hidden)]
     pub fn kill(&mut self) -> io::Result<()> {
         lock(&self.running).process.kill()
     }
@@ -455,13 +449,11 @@ impl Operator {
     }
 
     /// Checks whether the process is running.
-    #[must_use]
     pub fn is_running(&mut self) -> bool {
         lock(&self.running).process.is_running()
     }
 
     /// Returns the path of the log file.
-    #[must_use]
     pub fn log(&self) -> &Path {
         &self.log
     }

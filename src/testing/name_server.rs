@@ -58,7 +58,6 @@ impl NameServer {
         Self::start_at("127.0.0.53", 53).await
     }
 
-    #[doc(hidden)]
     pub async fn start_at(host: &str, port: u16) -> Result<Self, FixtureError> {
         let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/debian/fetch.sh"), &["knotd"])?;
         let folder = Folder::new()?;
@@ -78,7 +77,6 @@ impl NameServer {
     }
 
     /// Returns the records of `name`, each as `NAME TTL TYPE DATA`. The list is empty if there are none.
-    #[must_use]
     pub fn records(&self, name: &str) -> Vec<String> {
         let config = self.folder.path().join("knot.conf").to_string_lossy().into_owned();
         let output =
@@ -105,7 +103,6 @@ impl NameServer {
     }
 
     /// Returns the listen address as `host:port`.
-    #[must_use]
     pub fn addr(&self) -> &str {
         &self.addr
     }

@@ -135,7 +135,6 @@ impl Network {
     }
 
     /// Returns the address at which hosts reach the test process.
-    #[must_use]
     pub fn outside(&self) -> Ipv4Addr {
         self.address(OUTSIDE)
     }
@@ -151,13 +150,11 @@ impl Network {
 
 impl Host {
     /// Returns the host's IP address.
-    #[must_use]
     pub fn address(&self) -> Ipv4Addr {
         self.address
     }
 
     /// Returns the path of the host's network namespace, for `nsenter --net=`.
-    #[must_use]
     pub fn namespace(&self) -> String {
         self.namespace.path()
     }

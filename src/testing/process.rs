@@ -57,7 +57,6 @@ impl Process {
     }
 
     /// Returns the process ID.
-    #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -85,13 +84,11 @@ impl Process {
     }
 
     /// Checks whether the process is running. A frozen process counts as running.
-    #[must_use]
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
     /// Returns the exit code, or `None` if the process is still running or was killed by a signal.
-    #[must_use]
     pub fn exit_code(&mut self) -> Option<i32> {
         self.child.try_wait().ok().flatten()?.code()
     }

@@ -86,13 +86,11 @@ impl ProxyPods {
     }
 
     /// Binds the pods that start from now on to a Node, without which Kubernetes lists them in no Service.
-    #[doc(hidden)]
     pub fn register_node(&self) {
         self.node.is_registered.store(true, Ordering::Relaxed);
     }
 
     /// Returns the address for clients on each host. Pods take the first free one.
-    #[must_use]
     pub fn addresses(&self) -> Vec<ServerAddr> {
         let places = self.node.places();
         places.iter().filter_map(|place| ServerAddr::new(&place.host.address().to_string(), 3306).ok()).collect()
@@ -108,13 +106,11 @@ impl ProxyPods {
     }
 
     /// Returns the process ID of a proxy.
-    #[must_use]
     pub fn pid(&self, index: usize) -> Option<u32> {
         Some(self.node.places().get(index)?.process.as_ref()?.pid())
     }
 
     /// Returns the log of all proxies.
-    #[must_use]
     pub fn log(&self) -> String {
         fs::read_to_string(self.node.log()).unwrap_or_default()
     }

@@ -73,7 +73,6 @@ impl Series {
         [Self::Mysql56, Self::Mysql57, Self::Mysql80, Self::Mysql84, Self::Mysql97, Self::MariaDb1011];
 
     /// Returns the name used by `fetch.sh` and on command lines.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Mysql56 => "5.6",
@@ -86,7 +85,6 @@ impl Series {
     }
 
     /// Returns the server version, which determines the available features.
-    #[must_use]
     pub const fn version(self) -> Version {
         match self {
             Self::Mysql56 => Version::mysql(5, 6, 24),
@@ -100,7 +98,6 @@ impl Series {
 
     /// Translates a statement, or the name of an option, variable or column, from the terminology of the newest MySQL
     /// to that of this series.
-    #[must_use]
     pub fn words(self, text: &str) -> String {
         let version = self.version();
         let lacks = WORDS.iter().filter(|(has, _)| !has(&version)).flat_map(|(_, words)| *words);
@@ -108,7 +105,6 @@ impl Series {
     }
 
     /// Returns the reason why this series cannot be installed, or `None` if it can.
-    #[must_use]
     pub fn missing(self) -> Option<String> {
         match self {
             Self::Mysql57 | Self::Mysql80 | Self::Mysql84 => conda::missing(&format!("MySQL {}", self.name())),

@@ -69,7 +69,6 @@ pub enum Account {
 
 impl Account {
     /// Returns the user name, which is also the password.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Baton => "baton",
@@ -250,37 +249,31 @@ impl Server {
     }
 
     /// Returns the path of the log file, which holds stdout and stderr of all starts.
-    #[must_use]
     pub fn log(&self) -> PathBuf {
         self.folder.join("log")
     }
 
     /// Returns the server address.
-    #[must_use]
     pub fn addr(&self) -> &ServerAddr {
         &self.addr
     }
 
     /// Returns the server series.
-    #[must_use]
     pub fn series(&self) -> Series {
         self.series
     }
 
     /// Returns the simulated host, if the server has its own network namespace.
-    #[must_use]
     pub fn host(&self) -> Option<&Host> {
         self.host.as_ref()
     }
 
     /// Returns the server's adjustable clock, if it has one.
-    #[must_use]
     pub fn clock(&self) -> Option<&Clock> {
         self.clock.as_ref()
     }
 
     /// Returns the ID of the most recently started process, if any.
-    #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::pid)
     }
@@ -324,7 +317,6 @@ impl Server {
     }
 
     /// Checks whether the server was started and has since exited.
-    #[must_use]
     pub fn has_ended(&mut self) -> bool {
         self.process.as_mut().is_some_and(|process| !process.is_running())
     }
@@ -395,7 +387,6 @@ impl Server {
 }
 
 /// Returns the options to connect to `addr` as `account`: TCP, no TLS, and no setup queries from the driver.
-#[must_use]
 pub fn options(addr: &ServerAddr, account: Account) -> OptsBuilder {
     OptsBuilder::default()
         .ip_or_hostname(addr.host())

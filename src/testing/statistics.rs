@@ -19,7 +19,6 @@ pub struct Sample {
 
 impl Sample {
     /// Computes nearest-rank percentiles of the finite `values`. Returns `None` if there are none.
-    #[must_use]
     pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut values: Vec<f64> = values.into_iter().filter(|value| value.is_finite()).collect();
         values.sort_by(f64::total_cmp);

@@ -64,7 +64,6 @@ impl Storage {
     }
 
     /// Returns the port.
-    #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }

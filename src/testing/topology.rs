@@ -81,7 +81,6 @@ pub struct Options {
 impl Options {
     /// Returns the options for a primary and `replicas` asynchronous replicas. The servers flush every commit, start
     /// read-only and otherwise keep their defaults.
-    #[must_use]
     pub fn new(series: Series, replicas: u32) -> Self {
         Self {
             series,
@@ -265,7 +264,6 @@ impl Topology {
     }
 
     /// Returns the addresses of all servers, starting with the initial primary.
-    #[must_use]
     pub fn addresses(&self) -> Vec<ServerAddr> {
         self.servers.iter().map(|server| server.addr().clone()).collect()
     }
@@ -285,7 +283,6 @@ pub async fn eventually(
 }
 
 /// Returns the statements that configure and start replication from `source`.
-#[must_use]
 pub fn channel(options: &Options, source: &ServerAddr) -> Vec<String> {
     let version = options.series.version();
     let mut parts = vec![

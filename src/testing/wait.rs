@@ -99,20 +99,17 @@ pub struct Wait {
 
 impl Wait {
     /// Starts a wait that fails after `bound`.
-    #[must_use]
     pub fn new(what: &str, bound: Duration) -> Self {
         let began = Instant::now();
         Self { what: what.to_owned(), bound, pause: PAUSE, stall_bound: None, began, last: (String::new(), began) }
     }
 
     /// Sets the pause between two checks.
-    #[must_use]
     pub fn every(self, pause: Duration) -> Self {
         Self { pause, ..self }
     }
 
     /// Prints each new state, and also fails if the state has not changed for `stall_bound`.
-    #[must_use]
     pub fn with_progress(self, stall_bound: Duration) -> Self {
         Self { stall_bound: Some(stall_bound), ..self }
     }

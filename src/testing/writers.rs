@@ -57,7 +57,6 @@ impl std::fmt::Debug for Config {
 
 impl Config {
     /// Returns the defaults: 8 writers, 50 rows per second each, timeouts of 0.5 s and the fixture account `app`.
-    #[must_use]
     pub fn new(addresses: Vec<ServerAddr>) -> Self {
         let run = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         Self {
@@ -135,7 +134,6 @@ impl Writers {
     }
 
     /// Returns the microseconds since the start of the run.
-    #[must_use]
     pub fn now_us(&self) -> u64 {
         self.shared.now_us()
     }
@@ -154,7 +152,6 @@ impl Writers {
     }
 
     /// Returns a copy of the history so far.
-    #[must_use]
     pub fn history(&self) -> History {
         self.shared.lock().clone()
     }

@@ -111,7 +111,6 @@ pub struct Report {
 }
 
 impl Report {
-    #[must_use]
     pub fn with_note(self, note: impl Into<String>) -> Self {
         Self { note: note.into(), ..self }
     }

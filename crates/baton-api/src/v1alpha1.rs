@@ -54,14 +54,11 @@ pub const LABEL_FIRST_START: &str = "mysql.baton.dev/first-start";
 /// Label: name of the hook that a Job runs.
 pub const LABEL_HOOK: &str = "mysql.baton.dev/hook";
 /// Label of a waiting Job and its pod. The value names the set of equal Jobs to which it belongs.
-#[doc(hidden)]
 pub const LABEL_WAITING: &str = "mysql.baton.dev/waiting";
 /// Annotation of a `MysqlFailover` with the comma-separated indexes of the failed entries of `status.hooks` to run again.
-#[doc(hidden)]
 pub const ANNOTATION_RERUN_HOOKS: &str = "mysql.baton.dev/rerun-hooks";
 /// Annotation that makes the dry run of a `MysqlSwitchover` test all hooks. It calls only those that the comma-separated
 /// value names.
-#[doc(hidden)]
 pub const ANNOTATION_TEST_HOOKS: &str = "mysql.baton.dev/test-hooks";
 /// Label: name of the `MysqlFleet` that manages a `MysqlCluster`.
 pub const LABEL_FLEET: &str = "mysql.baton.dev/fleet";

@@ -80,13 +80,11 @@ impl State {
 
 impl Archiver {
     /// Creates an archiver that follows `assignments`.
-    #[must_use]
     pub fn new(assignments: watch::Receiver<Assignment>, spool: PathBuf) -> Self {
         Self { assignments, spool, state: Mutex::new(State::new()), changed: Notify::new() }
     }
 
     /// Returns the current state.
-    #[must_use]
     pub fn report(&self) -> ArchiveReport {
         let (interval, state) = (Duration::from_millis(self.assignments.borrow().interval_ms), self.state());
         let filter = state.filter.clone().map(|filter| Kind::InvalidSettings.error(filter));

@@ -27,10 +27,8 @@ pub struct Catalog {
     /// Descriptions of the manifests that cannot be read.
     pub damage: Vec<String>,
     /// The findings that restore tests and the archiver have recorded.
-    #[doc(hidden)]
     pub findings: Vec<Finding>,
     /// The archiver's state, as stored in the head.
-    #[doc(hidden)]
     pub checkpoint: Checkpoint,
 }
 
@@ -115,7 +113,6 @@ impl Void {
 
 impl Catalog {
     /// Returns the newest position of the archive.
-    #[must_use]
     pub fn end(&self) -> Option<&Position> {
         self.spans.iter().map(|span| &span.end).max_by_key(|end| (end.sequence, end.until))
     }
@@ -139,7 +136,6 @@ impl Catalog {
     }
 
     /// Returns why restores of the latest state do not use a backup.
-    #[must_use]
     pub fn problem(&self, entry: &Entry) -> Option<String> {
         let backup = &entry.manifest;
         let void = self.void().since(backup.timeline).intersect(&backup.gtids);
@@ -205,7 +201,6 @@ impl Catalog {
     }
 
     /// Returns the times to which the cluster can be restored exactly, oldest first.
-    #[must_use]
     pub fn ranges(&self) -> Vec<Range> {
         let exact = |catalog: &Self| Vec::from_iter(catalog.reaches().iter().filter_map(Reach::exact));
         let mut all = Vec::from_iter(self.before_losses().flat_map(|earlier| exact(&earlier)).chain(exact(self)));

@@ -50,7 +50,6 @@ pub async fn find(
 ///
 /// # Errors
 /// The archive has none, or cannot be read.
-#[doc(hidden)]
 pub async fn last(repository: &Repository, database: &str, table: Option<&str>) -> Result<Found> {
     let name = table.map_or_else(|| database.to_owned(), |table| format!("{database}.{table}"));
     let (query, mut found) = (Query { wanted: Wanted::Drops(Some(name.clone())), since: None, until: None }, None);

@@ -19,14 +19,12 @@ const ASSUMED_BYTES: u64 = 50 << 20;
 const SEARCHED: usize = 8;
 
 /// Returns the work of a replay in units: one for each transaction, and one for each KiB.
-#[must_use]
 pub fn units(transactions: u64, bytes: u64) -> u64 {
     transactions.saturating_add(bytes / BYTES_PER_UNIT)
 }
 
 /// Checks whether a new backup is due because a restore, of which `replay_s` replay the archive, has reached 80 % of its
 /// limit. The backup must save a tenth of the time, or a database that is too large for the limit would be copied without end.
-#[must_use]
 pub fn needs_backup(restore_s: u64, replay_s: u64, limit_s: u64) -> bool {
     restore_s.saturating_mul(5) >= limit_s.saturating_mul(4) && replay_s > restore_s.div_ceil(10)
 }

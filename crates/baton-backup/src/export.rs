@@ -31,7 +31,6 @@ use crate::keys::{Keys, Writer};
 type Output = Writer<BufWriter<File>>;
 
 /// Returns the extension of an exported binary log.
-#[must_use]
 pub fn extension(encrypted: bool) -> &'static str {
     if encrypted { "binlog.age" } else { "binlog" }
 }
@@ -134,7 +133,6 @@ pub async fn save(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
 }
 
 /// Like [`save`], but connects to `source`, which is another address of the server that the manifest names.
-#[doc(hidden)]
 pub async fn save_from(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
     order.check_name()?;
     timeout(order.deadline, export_and_upload(order, source)).await.map_err(|_| ExportJobError::Late(order.deadline))?
@@ -144,7 +142,6 @@ pub async fn save_from(order: &ExportRequest, source: &ServerAddr) -> Result<Man
 ///
 /// # Errors
 /// The name is invalid, or a file cannot be written.
-#[doc(hidden)]
 pub fn save_copy(
     order: &ExportRequest,
     version: String,
@@ -183,7 +180,6 @@ fn existing(order: &ExportRequest) -> Option<Manifest> {
 
 impl ExportRequest {
     /// Returns the path or URL of the binary log of `manifest`, for display.
-    #[must_use]
     pub fn place(&self, manifest: &Manifest) -> String {
         let here = || self.folder.join(&manifest.file).display().to_string();
         self.bucket.as_ref().map_or_else(here, |bucket| bucket.place(&manifest.file))

@@ -30,7 +30,6 @@ pub enum Finding {
 
 impl Finding {
     /// Returns a break that affects every backup that has started by now.
-    #[must_use]
     pub fn now(after: Timestamp, only_on: Option<String>) -> Self {
         Self::Break { before: format::id_start(Timestamp::now() + SignedDuration::from_secs(1)), after, only_on }
     }

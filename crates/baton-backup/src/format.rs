@@ -55,7 +55,6 @@ pub struct Blob {
 
 impl Blob {
     /// Returns the size in the repository.
-    #[must_use]
     pub fn bytes(&self) -> u64 {
         self.parts.iter().map(|part| part.bytes).fold(0, u64::saturating_add)
     }
@@ -171,7 +170,6 @@ pub(crate) struct StoredSegment {
 }
 
 /// Returns the ID for a backup that starts at `now`.
-#[must_use]
 pub fn backup_id(now: Timestamp) -> String {
     format!("{}-{}", id_start(now), random())
 }

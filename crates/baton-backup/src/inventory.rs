@@ -42,7 +42,6 @@ pub async fn load(repository: &Repository) -> Result<Catalog> {
 ///
 /// # Errors
 /// A request fails, or a manifest has a newer format.
-#[doc(hidden)]
 pub async fn outline(repository: &Repository) -> Result<Catalog> {
     read(repository, Detail::Ends).await
 }
@@ -55,7 +54,6 @@ async fn read(repository: &Repository, detail: Detail) -> Result<Catalog> {
 }
 
 /// Lists the IDs of all backups, also of those that are damaged or unfinished.
-#[doc(hidden)]
 pub async fn backup_ids(repository: &Repository) -> Result<Vec<String>> {
     repository.directories(BACKUPS).await
 }

@@ -12,7 +12,6 @@
 //! | [`archiver`], `replay_options`, `shutdown` | Follows the primary's binary log, and records how to apply it. |
 
 pub mod archiver;
-#[doc(hidden)]
 pub mod assignments;
 mod blob;
 pub mod catalog;
@@ -20,48 +19,34 @@ mod cut;
 pub mod data;
 pub mod drops;
 mod error;
-#[doc(hidden)]
 pub mod estimate;
-#[doc(hidden)]
 pub mod export;
-#[doc(hidden)]
 pub mod files;
-#[doc(hidden)]
 pub mod findings;
 pub mod format;
-#[doc(hidden)]
 pub mod head;
-#[doc(hidden)]
 pub mod histories;
 pub mod inventory;
 mod keys;
-#[doc(hidden)]
 pub mod locate;
 pub mod plan;
 mod progress;
 pub mod protocol;
-#[doc(hidden)]
 pub mod prune;
 pub mod replay;
-#[doc(hidden)]
 pub mod replay_options;
 pub mod repository;
 pub mod retention;
-#[doc(hidden)]
 pub mod search;
 mod segments;
-#[doc(hidden)]
 pub mod shutdown;
-#[doc(hidden)]
 pub mod standby;
 mod statement;
 pub mod store;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod verify;
 
 pub use error::{Error, Kind, Result};
 pub use progress::Progress;
-#[doc(hidden)]
 pub use progress::ms_since;

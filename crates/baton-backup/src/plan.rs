@@ -27,7 +27,6 @@ pub enum Target {
     /// The backup with this ID or name, without the archive.
     Backup(String),
     /// Exactly these transactions.
-    #[doc(hidden)]
     Gtids(GtidSet),
 }
 
@@ -40,10 +39,8 @@ pub struct Plan {
     pub(crate) void: Void,
     pub(crate) target: Target,
     /// The time after which the restored data may differ from the primary's. `None` if the target is not affected.
-    #[doc(hidden)]
     pub inexact_after: Option<Timestamp>,
     /// The transactions that the replay records as executed without applying them.
-    #[doc(hidden)]
     pub skip: GtidSet,
 }
 
@@ -55,7 +52,6 @@ impl Plan {
 
 impl Range {
     /// Returns the whole seconds inside the range, if there are any.
-    #[must_use]
     pub fn seconds(self) -> Option<Self> {
         let round = |time: Timestamp, mode| time.round(TimestampRound::new().smallest(Unit::Second).mode(mode)).ok();
         let (from, until) = (round(self.from, RoundMode::Ceil)?, round(self.until, RoundMode::Floor)?);
@@ -108,8 +104,6 @@ impl Catalog {
     }
 
     /// Returns the GTID set that a server needs before it can apply the start of the archive.
-    #[doc(hidden)]
-    #[must_use]
     pub fn beginning(&self) -> Option<&GtidSet> {
         self.spans.first().map(|span| &span.after)
     }
@@ -119,7 +113,6 @@ impl Catalog {
     ///
     /// # Errors
     /// The archive does not reach the target from its start.
-    #[doc(hidden)]
     pub fn continuation(&self, backup: &Backup, target: &Target) -> Result<Plan> {
         let gtids = self.beginning().cloned().unwrap_or_default();
         let manifest = Backup { gtids, time: Timestamp::MIN, epoch: u64::MAX, timeline: 0, ..backup.clone() };
@@ -168,7 +161,6 @@ impl Catalog {
     }
 
     /// Describes everything in the history that restores cannot use.
-    #[must_use]
     pub fn flaws(&self) -> Vec<String> {
         let spans = self.spans.iter().filter_map(|span| {
             Some(format!("the archive from segment {} is unusable: {}", span.names.first()?, span.flaw.as_ref()?))

@@ -23,8 +23,6 @@ pub struct Progress {
 }
 
 /// Returns the milliseconds since `time`.
-#[doc(hidden)]
-#[must_use]
 pub fn ms_since(time: Instant) -> u64 {
     time.elapsed().as_millis().try_into().unwrap_or(u64::MAX)
 }
@@ -52,15 +50,11 @@ impl Progress {
     }
 
     /// Returns the completed part of the step.
-    #[doc(hidden)]
-    #[must_use]
     pub fn share(&self) -> Option<Share> {
         self.lock().share
     }
 
     /// Checks whether the work has transferred data for so long that it should not be repeated.
-    #[doc(hidden)]
-    #[must_use]
     pub fn is_long(&self) -> bool {
         self.lock().began.is_some_and(|began| ms_since(began) >= LONG_MS)
     }
@@ -78,7 +72,6 @@ impl Progress {
     }
 
     /// Describes the current step, for example `uploading: 40%, about 2h left`.
-    #[must_use]
     pub fn text(&self) -> Option<String> {
         let step = self.lock().step?;
         let awaited = self.awaited.lock().unwrap_or_else(PoisonError::into_inner).upgrade();

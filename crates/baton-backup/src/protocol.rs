@@ -26,7 +26,6 @@ use crate::{
 /// `POST` with an [`Assignment`]. The archiver returns an [`ArchiveReport`], and a backup Job its current step.
 pub const ASSIGN: &str = "/assign";
 /// `POST` with [`Settings`] to an instance manager: replaces the credentials of its running restore.
-#[doc(hidden)]
 pub const RENEW: &str = "/renew";
 
 /// The repository and the servers of a cluster.
@@ -115,7 +114,6 @@ impl Server {
     }
 
     /// Converts the error of a session with this server.
-    #[must_use]
     pub fn failed(&self, error: &SessionError) -> Error {
         Kind::SourceUnavailable.error(format!("failed to read from {}: {error}", self.0.donor))
     }
@@ -123,7 +121,6 @@ impl Server {
 
 impl Sources {
     /// Returns the reason why no table may be restored now. A full volume would stop the cluster's writes.
-    #[must_use]
     pub fn lack_of_room(&self) -> Option<String> {
         let name = self.full_volume.as_ref()?;
         Some(format!("the volume of {name} is almost full; increase spec.instances.storage.size, and restore again"))
@@ -154,16 +151,12 @@ pub struct ArchiveReport {
     /// Content of the repository. `None` until it has been read.
     pub summary: Option<Summary>,
     /// Whether the primary has shut down, and the archive has all its transactions.
-    #[doc(hidden)]
     pub sealed: bool,
     /// The user who is writing with `sql_log_bin = 0`. A backup must wait until these writes have stopped.
-    #[doc(hidden)]
     pub bypassed_by: Option<String>,
     /// Expected time for restoring the latest state, in seconds.
-    #[doc(hidden)]
     pub restore_s: Option<u64>,
     /// The part of `restore_s` for replaying the archive, which a new backup saves.
-    #[doc(hidden)]
     pub replay_s: Option<u64>,
 }
 
@@ -186,7 +179,6 @@ pub struct Summary {
     /// Descriptions of some unusable objects, and of a failure to delete expired ones.
     pub warnings: Vec<String>,
     /// Whether only the newest backups have been read so far.
-    #[doc(hidden)]
     pub partial: bool,
 }
 
@@ -226,7 +218,6 @@ pub struct BackupResult {
 }
 
 /// The order for a Job that copies a table or a database from the repository into the running cluster.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartialRestore {
     /// The database in the backup.
@@ -256,7 +247,6 @@ pub struct RestoreRequest {
 }
 
 /// A [`RestoreRequest`], plus the fields that cannot be added to that public type.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreOrder {
     /// The request.
@@ -280,7 +270,6 @@ pub struct RestoreOrder {
 }
 
 /// The repository in `spec.backup` of a new cluster that gets its data from `spec.restore` or `spec.import`.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnBackups {
     /// The repository.
@@ -294,7 +283,6 @@ pub struct OwnBackups {
 }
 
 /// An automatic restore: the cluster restores its latest state if the repository has backups of it.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Automatic {
     /// Namespace of the cluster.

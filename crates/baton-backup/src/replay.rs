@@ -15,7 +15,6 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::task::spawn_blocking;
 
-#[doc(hidden)]
 pub use self::batch::Batch;
 use crate::{
     Error, Kind, Progress, Result,
@@ -70,20 +69,16 @@ impl Replay {
     }
 
     /// Sets whether small transactions are merged, for an applier with one thread.
-    #[doc(hidden)]
-    #[must_use]
     pub fn merging(self, merges: bool) -> Self {
         Self { merges, ..self }
     }
 
     /// Returns the GTID set that the server must have after it has applied all batches so far.
-    #[must_use]
     pub fn planned(&self) -> &GtidSet {
         &self.cutter.planned
     }
 
     /// Returns the commit time of the last transaction in the batches so far.
-    #[must_use]
     pub fn last_commit(&self) -> Option<Timestamp> {
         Timestamp::from_microsecond(self.cutter.last_commit_us?).ok()
     }
@@ -103,7 +98,6 @@ impl Replay {
     ///
     /// # Errors
     /// A request fails, a segment is damaged or missing, or a file cannot be written.
-    #[doc(hidden)]
     pub async fn next(&mut self, folder: &Path, base: &str, progress: &Progress) -> Result<Option<Batch>> {
         progress.set(self.done, self.total);
         let mut batch = Batch::new(self.cutter.clone());

@@ -40,7 +40,6 @@ pub(crate) async fn read(session: &mut Source) -> Result<Config, SessionError> {
 
 /// Returns `own` with the `recorded` values in place of its own. A manifest is not authenticated, so any option in it
 /// that the archiver does not record is ignored.
-#[must_use]
 pub fn apply(own: &Config, recorded: Option<&Config>) -> Config {
     let Some(recorded) = recorded else { return own.clone() };
     let is_recorded = |name: &str| RECORDED.iter().any(|(known, _)| *known == name);

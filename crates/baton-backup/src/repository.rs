@@ -74,14 +74,11 @@ impl Repository {
     }
 
     /// Returns the directory of one history.
-    #[must_use]
     pub fn history(&self, id: &str) -> Self {
         Self { root: format!("{}/{id}", self.root), ..self.clone() }
     }
 
     /// Returns a handle that retries each failed request for an hour, so that an outage of the store loses no work.
-    #[doc(hidden)]
-    #[must_use]
     pub fn patient(&self, progress: &Progress) -> Self {
         Self { patience: Some(progress.clone()), ..self.clone() }
     }
@@ -90,7 +87,6 @@ impl Repository {
     ///
     /// # Errors
     /// The credentials are malformed. The earlier ones then stay in use.
-    #[doc(hidden)]
     pub fn renew(&self, settings: &Settings) -> Result<()> {
         self.client.renew(settings)
     }

@@ -83,7 +83,6 @@ pub struct Import {
 }
 
 /// Identifies a scheduled event in [`Side::events`]. The head of an archive is not encrypted, so it has no names.
-#[must_use]
 pub fn event_hash(schema: &str, name: &str) -> String {
     let hash = Sha256::digest(format!("{schema}\0{}", name.to_lowercase()));
     format!("{:08x}{:02x}", u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]), hash[4])
@@ -106,7 +105,6 @@ pub struct Signal {
 
 impl Signal {
     /// Parses the result of [`SIGNAL`].
-    #[must_use]
     pub fn parse(rows: &[Vec<String>]) -> Option<Self> {
         serde_json::from_str(rows.first()?.first()?).ok()
     }

@@ -54,7 +54,6 @@ pub enum Location {
     /// An existing directory.
     Directory(PathBuf),
     /// A bucket that is reached at a custom endpoint or through a proxy.
-    #[doc(hidden)]
     Routed {
         /// The bucket.
         to: Box<Location>,
@@ -67,7 +66,6 @@ pub enum Location {
 
 impl Location {
     /// Returns the URL for messages.
-    #[must_use]
     pub fn url(&self) -> String {
         match self {
             Self::S3 { bucket, .. } => format!("s3://{bucket}"),
@@ -129,8 +127,6 @@ impl Location {
     }
 
     /// Adds the endpoint of Google Cloud Storage or Azure, and an HTTP proxy.
-    #[doc(hidden)]
-    #[must_use]
     pub fn routed(self, endpoint: Option<String>, proxy: Option<String>) -> Self {
         if matches!(self, Self::Directory(_)) || endpoint.is_none() && proxy.is_none() {
             return self;
@@ -204,7 +200,6 @@ fn header_value(credentials: &Credentials, name: &str) -> Result<String, String>
 
 /// Returns a short error message. The library's own message repeats the whole response, including parts of the request
 /// signature.
-#[must_use]
 pub fn short_message(error: &object_store::Error) -> String {
     let text = error.to_string();
     let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);

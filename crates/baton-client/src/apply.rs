@@ -28,7 +28,6 @@ where
 }
 
 /// Checks whether `found` has every field of `wanted`. The API server adds defaults.
-#[doc(hidden)]
 pub fn includes(found: &Value, wanted: &Value) -> bool {
     match wanted {
         Value::Object(fields) => fields.iter().all(|(name, value)| includes(&found[name], value)),
@@ -38,7 +37,6 @@ pub fn includes(found: &Value, wanted: &Value) -> bool {
 }
 
 /// Returns an owner reference to the `MysqlCluster`, so that Kubernetes deletes the dependent object together with it.
-#[must_use]
 pub fn owned_by(key: &ClusterKey, uid: &str) -> OwnerReference {
     OwnerReference {
         api_version: format!("{GROUP}/{VERSION}"),

@@ -23,7 +23,6 @@ const MANAGER: &str = "baton-web-page";
 
 /// Builds a merge patch that sets `field` of the spec. The patch carries the `resourceVersion` of `before`, so it fails
 /// if the object has changed. `pause` is the new value of the pause annotation, if any.
-#[must_use]
 pub fn spec(before: &MysqlCluster, field: &str, value: &Value, pause: Option<&str>) -> Value {
     let mut metadata = json!({ "resourceVersion": before.metadata.resource_version });
     if let (Some(pause), Some(metadata)) = (pause, metadata.as_object_mut()) {
@@ -33,7 +32,6 @@ pub fn spec(before: &MysqlCluster, field: &str, value: &Value, pause: Option<&st
 }
 
 /// Formats the value of the pause annotation: the user who paused or resumed the cluster, the time and the reason.
-#[must_use]
 pub fn pause(paused: bool, user: &str, now: Timestamp, reason: Option<&str>) -> String {
     let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
     let verb = if paused { "paused" } else { "resumed" };
@@ -41,14 +39,12 @@ pub fn pause(paused: bool, user: &str, now: Timestamp, reason: Option<&str>) -> 
 }
 
 /// Builds the merge patch that acknowledges a recovery by annotating its `MysqlFailover`.
-#[must_use]
 pub fn acknowledgement(user: &str, comment: Option<&str>) -> Value {
     let annotations = json!({ ANNOTATION_ACKNOWLEDGED_BY: user, ANNOTATION_ACKNOWLEDGED_COMMENT: comment });
     json!({ "metadata": { "annotations": annotations } })
 }
 
 /// Builds a `spec.maintenance` entry for one server.
-#[must_use]
 pub fn maintenance_entry(server: &str, until: Timestamp, reason: String, owner: String) -> Maintenance {
     Maintenance { servers: vec![server.to_owned()], until: Time(until), reason, owner: Some(owner) }
 }
@@ -67,7 +63,6 @@ fn split_address(server: &str) -> (String, Option<u16>) {
 ///
 /// Starting maintenance for one `host:port` keeps an entry for the whole host, which may cover other servers. Ending it
 /// also removes that entry.
-#[must_use]
 pub fn maintenance(
     before: &[Maintenance],
     server: &str,

@@ -17,7 +17,6 @@ const SILENCE: Duration = Duration::from_secs(20);
 ///
 /// Automatic retries are off, because the elector must know about every request. The elector also sets the timeout of each
 /// request, so the timeouts here only close dead connections.
-#[must_use]
 pub fn lease_config(mut config: Config, timing: Timing) -> Config {
     config.default_retry = false;
     config.connect_timeout = Some(CONNECT);

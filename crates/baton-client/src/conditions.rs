@@ -22,7 +22,6 @@ pub struct DesiredCondition {
 
 impl DesiredCondition {
     /// Creates a condition.
-    #[must_use]
     pub fn new(type_: &'static str, truth: Truth, reason: &str, message: &str) -> Self {
         Self { type_, truth, reason: reason.to_owned(), message: message.to_owned() }
     }
@@ -30,7 +29,6 @@ impl DesiredCondition {
 
 /// Returns the `Ready`, `Reconciling` and `Stalled` conditions of a resource that runs once, such as a failover.
 /// `succeeded` is the result, or `None` while it is still running.
-#[must_use]
 pub fn once(phase: &impl std::fmt::Debug, succeeded: Option<bool>, message: &str) -> [DesiredCondition; 3] {
     let reason = format!("{phase:?}");
     let condition = |type_, holds: bool| DesiredCondition::new(type_, Truth::from(holds), &reason, message);
@@ -42,7 +40,6 @@ pub fn once(phase: &impl std::fmt::Debug, succeeded: Option<bool>, message: &str
 }
 
 /// Truncates `text` to at most `len` bytes, at a character boundary.
-#[must_use]
 pub fn cut(text: &str, len: usize) -> &str {
     let end = (0..=len.min(text.len())).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
     text.get(..end).unwrap_or_default()
@@ -50,7 +47,6 @@ pub fn cut(text: &str, len: usize) -> &str {
 
 /// Renders the conditions `wanted` in the given order. A condition whose status is unchanged keeps its transition time
 /// from `previous`. Conditions of other types are kept, because another controller may have added them.
-#[must_use]
 pub fn render(
     previous: &[Condition],
     wanted: &[DesiredCondition],

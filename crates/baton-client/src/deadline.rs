@@ -19,10 +19,8 @@ use tokio::time::Instant;
 /// Longest wait for one call, unless the API server has been slow lately.
 pub const CALL: Duration = Duration::from_secs(5);
 /// Maximum number of attempts of a compare-and-swap while other writers cause conflicts.
-#[doc(hidden)]
 pub const CAS_ATTEMPTS_MAX: u32 = 5;
 /// Longest wait for all pages of a list that is not on the failover path.
-#[doc(hidden)]
 pub const LIST: Duration = Duration::from_secs(60);
 /// Duration of one watch request. The watch is restarted after that.
 pub const WATCH: Duration = Duration::from_secs(60);
@@ -36,7 +34,6 @@ pub(super) const CONNECT: Duration = Duration::from_secs(5);
 static LATENCY: OnceLock<(Instant, Mutex<Latency>)> = OnceLock::new();
 
 /// Makes the deadlines of this process grow while the API server is slow.
-#[doc(hidden)]
 pub fn follow_latency() {
     LATENCY.get_or_init(|| (Instant::now(), Mutex::default()));
 }
@@ -51,25 +48,21 @@ fn whole_ms(duration: Duration) -> u64 {
 }
 
 /// Records the time that a call took, or after which it timed out.
-#[doc(hidden)]
 pub fn observe(took_ms: u64) {
     with_latency(|latency, now| latency.observe(now, took_ms));
 }
 
 /// Returns `budget` plus the time that the API server's slow responses currently need.
-#[doc(hidden)]
 pub fn extended(budget: Duration) -> Duration {
     budget.saturating_add(Duration::from_millis(allowance_ms()))
 }
 
 /// Returns the time that the API server's slow responses currently need, in milliseconds.
-#[doc(hidden)]
 pub fn allowance_ms() -> u64 {
     with_latency(|latency, now| latency.allowance_ms(now)).unwrap_or(0)
 }
 
 /// Starts from the allowance that another process has found necessary.
-#[doc(hidden)]
 pub fn adopt(allowance_ms: u64) {
     with_latency(|latency, now| latency.adopt(now, allowance_ms));
 }
@@ -123,32 +116,27 @@ impl CallError {
     }
 
     /// Checks whether the object does not exist.
-    #[must_use]
     pub fn is_not_found(&self) -> bool {
         self.status().is_some_and(kube::core::Status::is_not_found)
     }
 
     /// Checks whether an object with this name already exists.
-    #[must_use]
     pub fn is_already_exists(&self) -> bool {
         self.status().is_some_and(kube::core::Status::is_already_exists)
     }
 
     /// Checks whether the write conflicted with a change made since the object was read.
-    #[must_use]
     pub fn is_conflict(&self) -> bool {
         !self.is_already_exists() && self.status().is_some_and(kube::core::Status::is_conflict)
     }
 
     /// Checks whether the API server denied permission (403).
-    #[must_use]
     pub fn is_forbidden(&self) -> bool {
         self.status().is_some_and(kube::core::Status::is_forbidden)
     }
 
     /// Checks whether the API server rejected the request with a 4xx status other than 429. The request then had no
     /// effect, and repeating it unchanged would not help.
-    #[must_use]
     pub fn is_refusal(&self) -> bool {
         self.status().is_some_and(|status| (400..500).contains(&status.code) && status.code != 429)
     }

@@ -8,14 +8,12 @@ pub mod changes;
 pub mod client;
 pub mod conditions;
 pub mod deadline;
-#[doc(hidden)]
 pub mod names;
 pub mod pods;
 pub mod records;
 pub mod registrations;
 pub mod render;
 pub mod requests;
-#[doc(hidden)]
 pub mod restored;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -79,7 +79,6 @@ pub fn invalid_in(spec: &MysqlClusterSpec) -> Option<String> {
 }
 
 /// Truncates `text` to a valid length and ending for a label value.
-#[must_use]
 pub fn label(text: &str) -> String {
     cut(text, LABEL_LEN_MAX).trim_end_matches(['.', '-']).to_owned()
 }

@@ -20,7 +20,6 @@ pub type Places = BTreeMap<String, Place>;
 
 impl Place {
     /// Reads the zone and region from a node's labels.
-    #[must_use]
     pub fn of(labels: &BTreeMap<String, String>) -> Self {
         let label = |name: &str| labels.get(&format!("topology.kubernetes.io/{name}")).cloned();
         Self { zone: label("zone"), region: label("region") }
@@ -41,7 +40,6 @@ pub struct PodServer {
 
 /// Converts the selected pods to servers. Skips pods that have terminated or have no IP address yet. A pod that is
 /// being deleted still counts as a server.
-#[must_use]
 pub fn servers_of<'a>(
     pods: impl IntoIterator<Item = &'a Pod>,
     places: &Places,

@@ -10,7 +10,6 @@ use baton_core::failover::recovery::stored_record_names;
 use kube::ResourceExt;
 
 /// Finds the record that a user has named. Each of `shop-7` and `shop-epoch-7` stands for the other, unless both exist.
-#[doc(hidden)]
 pub fn find<'a>(records: impl IntoIterator<Item = &'a MysqlFailover>, name: &str) -> Option<&'a MysqlFailover> {
     let is_named = |record: &&MysqlFailover| {
         let both = stored_record_names(&record.spec.cluster_name, history::epoch(record));

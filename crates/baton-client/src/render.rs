@@ -1,16 +1,13 @@
 //! Renders clusters and recoveries as text, from their Kubernetes resources. The kubectl plugin and the web page share
 //! this code, so they use the same wording.
 
-#[doc(hidden)]
 pub mod backups;
 pub mod cluster;
 pub mod gitops;
 pub mod health;
 pub mod history;
-#[doc(hidden)]
 pub mod instances;
 pub mod operation;
-#[doc(hidden)]
 pub mod pods;
 pub mod record;
 mod steps;
@@ -19,7 +16,6 @@ pub mod times;
 pub mod tree;
 
 /// Formats a `kubectl baton` command for a message, in backticks and with its namespace.
-#[doc(hidden)]
 pub fn command(namespace: &str, arguments: &str) -> String {
     format!("`kubectl baton -n {namespace} {arguments}`")
 }

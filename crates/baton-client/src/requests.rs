@@ -34,7 +34,6 @@ pub async fn operation(client: &Client, namespace: &str, spec: MysqlOperationSpe
 }
 
 /// Runs an operation, and returns the number of steps that it took.
-#[doc(hidden)]
 pub async fn operation_steps(client: &Client, namespace: &str, spec: MysqlOperationSpec) -> Result<usize, String> {
     let prefix = spec.cluster_name.clone();
     let phase = |object: &MysqlOperation| object.status.as_ref()?.phase;
@@ -98,7 +97,6 @@ pub async fn failover(client: &Client, namespace: &str, spec: MysqlFailoverSpec)
 
 /// Makes a request with a generated name a dependent of its cluster. Otherwise it would outlive the cluster, and its epoch and
 /// cooldown would apply to a later cluster with the same name.
-#[doc(hidden)]
 pub fn with_owner<K: Resource>(mut request: K, cluster: &ObjectMeta) -> K {
     let key = ClusterKey {
         namespace: cluster.namespace.clone().unwrap_or_default(),

@@ -5,7 +5,6 @@
 //! Admission, schemas, field manager conflicts, JSON patch, finalizers and pagination are not implemented.
 //! `tests/operator/api` checks the important behavior against a real API server.
 
-#[doc(hidden)]
 pub mod request;
 mod store;
 
@@ -98,7 +97,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl ApiServer {
     /// Creates a server without objects.
-    #[must_use]
     pub fn new() -> Self {
         let state = State {
             store: Mutex::new(Store::default()),
@@ -114,7 +112,6 @@ impl ApiServer {
     }
 
     /// Returns a client for this server, with the default namespace `default`.
-    #[must_use]
     pub fn client(&self) -> Client {
         let server = self.clone();
         let serve = move |request: Request| {
@@ -151,19 +148,16 @@ impl ApiServer {
     }
 
     /// Returns all requests so far, oldest first, including those with an injected fault.
-    #[must_use]
     pub fn calls(&self) -> Vec<Call> {
         lock(&self.state.calls).clone()
     }
 
     /// Returns all write requests so far.
-    #[must_use]
     pub fn writes(&self) -> Vec<Call> {
         self.calls().into_iter().filter(Call::writes).collect()
     }
 
     /// Returns a stored object.
-    #[must_use]
     pub fn object(&self, resource: &str, namespace: &str, name: &str) -> Option<Value> {
         lock(&self.state.store).get(&Key::new(resource, namespace, name))
     }

@@ -45,7 +45,6 @@ impl FromStr for Named {
 }
 
 /// Splits a server address into its host and optional port.
-#[must_use]
 pub fn host_and_port(server: &str) -> (&str, Option<&str>) {
     let host_alone = server.ends_with(']') || server.parse::<Ipv6Addr>().is_ok();
     server.rsplit_once(':').filter(|_| !host_alone).map_or((server, None), |(host, port)| (host, Some(port)))
@@ -74,7 +73,6 @@ pub fn listed(named: &[Named], port: u16) -> Result<BTreeMap<String, Listed>, Re
 
 /// Derives a valid cluster name from a host name or a file name. A valid name is kept. A long one is cut, and ends with a
 /// hash of the whole text, so that texts which differ only in their ends get different names.
-#[doc(hidden)]
 pub fn derived_name(text: &str) -> String {
     let dashed = text.replace(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '_'), "-");
     let name = dashed.trim_matches(|c: char| !c.is_ascii_alphanumeric());
@@ -104,7 +102,6 @@ fn too_many(name: &str, count: usize) -> Option<String> {
 }
 
 /// Returns a default spec in which all failover modes are `DetectOnly`.
-#[must_use]
 pub fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
     let only = Mode::DetectOnly;
     let mut spec = MysqlClusterSpec::default();
@@ -114,7 +111,6 @@ pub fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
 }
 
 /// Builds a server entry that has only an address.
-#[must_use]
 pub fn server(addr: &ServerAddr) -> Server {
     Server {
         host: addr.host().to_owned(),

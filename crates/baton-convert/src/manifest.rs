@@ -33,7 +33,6 @@ pub enum Object {
 }
 
 /// Returns the name of the Secret that the clusters refer to.
-#[must_use]
 pub fn secret_name(options: &Options) -> String {
     options.secret.clone().unwrap_or_else(|| SECRET.to_owned())
 }
@@ -45,7 +44,6 @@ pub(super) fn secret_name_for(owner: Option<&str>, options: &Options) -> String 
 }
 
 /// Builds the Secret with the given keys. Returns `None` if the options name an existing Secret.
-#[must_use]
 pub fn secret(keys: &[(&str, String)], options: &Options) -> Option<Object> {
     named_secret(SECRET, keys, options)
 }
@@ -60,7 +58,6 @@ pub(super) fn named_secret(name: &str, keys: &[(&str, String)], options: &Option
 }
 
 /// Builds one `MysqlCluster` for each spec.
-#[must_use]
 pub fn clusters(specs: Vec<(String, MysqlClusterSpec)>, options: &Options) -> Vec<Object> {
     let object = |(name, spec): (String, MysqlClusterSpec)| {
         let mut cluster = MysqlCluster::new(&name, spec);

@@ -43,7 +43,6 @@ pub(super) fn captured(pattern: &Regex, text: &str) -> Option<String> {
 
 /// Converts an optionally anchored regular expression to a glob that matches the same host names. Returns `None` if `*`
 /// and `?` cannot express it.
-#[must_use]
 pub fn glob(pattern: &str) -> Option<String> {
     let (rest, begins) = pattern.strip_prefix('^').map_or((pattern, false), |rest| (rest, true));
     let (mut rest, ends) = rest.strip_suffix('$').map_or((rest, false), |rest| (rest, true));
@@ -71,13 +70,11 @@ pub fn glob(pattern: &str) -> Option<String> {
 }
 
 /// Checks whether a regular expression matches anywhere in `text`. An invalid expression never matches.
-#[must_use]
 pub fn found(pattern: &str, text: &str) -> bool {
     compile(pattern, false).is_ok_and(|pattern| pattern.is_match(text.as_bytes()))
 }
 
 /// Compiles a regular expression and returns what its first capture group matches in `text`.
-#[must_use]
 pub fn first_group(pattern: &str, text: &str) -> Option<String> {
     captured(&compile(pattern, false).ok()?, text)
 }

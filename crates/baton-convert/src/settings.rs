@@ -67,7 +67,6 @@ pub(super) const fn group(becomes: Becomes, settings: &'static [(&'static str, K
 
 impl Kind {
     /// Returns the reason why `value` is invalid for a setting of this kind, or `None` if it is valid.
-    #[must_use]
     pub fn problem(self, value: &Value) -> Option<String> {
         let texts = || value.as_array().map(|items| items.iter().map(Value::as_str).collect::<Option<Vec<_>>>());
         let wrong = |wanted: &str| Some(format!("is not {wanted}"));
@@ -115,14 +114,12 @@ fn bad_pattern(text: &str) -> Option<String> {
 }
 
 /// Finds a setting by name, ignoring case.
-#[must_use]
 pub fn find(groups: &[Group], name: &str) -> Option<(&'static str, Kind)> {
     let mut all = groups.iter().flat_map(|group| group.settings);
     all.find(|(known, _)| known.eq_ignore_ascii_case(name)).copied()
 }
 
 /// Returns the known setting that is most similar to a misspelled `name`, if any is similar enough.
-#[must_use]
 pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
     let lower = name.to_ascii_lowercase();
     let names = groups.iter().flat_map(|group| group.settings).map(|(known, _)| *known);
@@ -134,7 +131,6 @@ pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
 }
 
 /// Renders the groups of settings as a Markdown table.
-#[must_use]
 pub fn table(groups: &[Group]) -> String {
     let mut table = "| setting | becomes |\n| --- | --- |\n".to_owned();
     for group in groups {

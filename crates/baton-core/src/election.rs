@@ -24,7 +24,6 @@ mod record;
 mod tests;
 mod timing;
 
-#[doc(hidden)]
 pub use latency::{Latency, Slowness};
 pub use record::{Claim, Record, Version};
 pub use timing::{LEASE_MS_MAX, Timing, TimingError};
@@ -186,7 +185,6 @@ impl Election {
     ///
     /// `identity` must be unique to this run of the process, so that a Lease held by an earlier process in the same pod
     /// counts as held by another process.
-    #[must_use]
     pub fn new(identity: &str, timing: Timing) -> Self {
         Self {
             me: identity.to_owned(),
@@ -207,21 +205,16 @@ impl Election {
 
     /// Lets this process hold the Lease together with all others that have the same identity. A renewal by any of them
     /// counts for all, and none shortens the lease duration, on which the others' validity rests.
-    #[doc(hidden)]
-    #[must_use]
     pub fn joint(self) -> Self {
         Self { joint: true, ..self }
     }
 
     /// Extends the next renewals by `allowance_ms`, from [`Slowness::allowance_ms`].
-    #[doc(hidden)]
     pub fn allow(&mut self, allowance_ms: u64) {
         self.allowance_ms = allowance_ms;
     }
 
     /// Returns the allowance by which other processes have extended the Lease, in milliseconds.
-    #[doc(hidden)]
-    #[must_use]
     pub fn allowance_of_others_ms(&self) -> u64 {
         let theirs = self.lease().filter(|record| self.joint || !record.is_held_by(&self.me));
         theirs.map_or(0, |record| self.timing.allowance_ms(record.duration_s()))
@@ -229,20 +222,17 @@ impl Election {
 
     /// Continues after [`Lost::Validity`]. The process leads again if the Lease has had no other holder in between.
     /// Otherwise the election ends with [`Lost::Taken`], because what the process knows as leader is outdated.
-    #[doc(hidden)]
     pub fn rejoin(&mut self) {
         (self.stage, self.unsure, self.lapsed) = (Stage::Running, true, true);
     }
 
     /// Returns the time, on this process's clock, until which it is certain to be the only leader. The caller may act
     /// only while the current time is strictly earlier.
-    #[must_use]
     pub fn leader_until(&self) -> Option<Mono> {
         self.leader_until
     }
 
     /// Returns the last known state of the Lease.
-    #[must_use]
     pub fn lease(&self) -> Option<&Record> {
         self.seen.as_ref().and_then(|seen| seen.record.as_ref())
     }

@@ -5,7 +5,6 @@
 pub mod candidate;
 pub mod cooldown;
 pub mod executor_lease;
-#[doc(hidden)]
 pub mod guided;
 pub mod hook;
 pub mod recovery;

@@ -8,7 +8,6 @@ mod row;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-#[doc(hidden)]
 pub use self::row::object_name;
 pub use self::{
     reader::{Reader, TooManyRows},
@@ -65,7 +64,6 @@ pub struct Inventory {
     /// The reason why the inventory is incomplete, if its source has more rows than it returned.
     pub partial: Option<String>,
     /// The further values of the clusters that have any, by the name of their `MysqlCluster` object.
-    #[doc(hidden)]
     pub details: BTreeMap<String, Details>,
     /// The short values of the columns that the template uses, as column and value, by the name of the `MysqlCluster`
     /// object. Includes unusable rows, because a value that turns Baton off applies whatever the rest of the rows is.
@@ -73,7 +71,6 @@ pub struct Inventory {
 }
 
 /// The values of a listed cluster that [`Listed`] has no field for.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Details {
     /// The domains after the first in alphabetical order.
@@ -86,7 +83,6 @@ pub struct Details {
 
 impl Inventory {
     /// Parses rows in any order. A cluster with an invalid row is left out of `clusters` and reported in `problems`.
-    #[must_use]
     pub fn read(rows: Vec<Row>) -> Self {
         let mut reader = Reader::default();
         match rows.into_iter().try_for_each(|row| reader.add(&row.into_iter().collect::<Vec<_>>())) {
@@ -105,7 +101,6 @@ pub struct Problems {
 
 impl Problems {
     /// Returns the problems of an inventory, the most important first.
-    #[must_use]
     pub fn of(inventory: &Inventory) -> Self {
         let partial = inventory
             .partial
@@ -126,13 +121,11 @@ impl Problems {
     }
 
     /// Returns the number of all problems.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.first.len() + self.more
     }
 
     /// Returns at most [`PROBLEMS_MAX`] lines. If there are more problems, the last line counts them.
-    #[must_use]
     pub fn into_lines(mut self) -> Vec<String> {
         if let Some(last) = self.first.last_mut().filter(|_| self.more > 0) {
             *last = format!("and {} more problems", self.more + 1);
@@ -169,7 +162,6 @@ pub struct PruneDecision {
 ///
 /// `present` maps the name of each object to whether its cluster is ready. `missing` is the field of that name from the
 /// previous decision. `problem_count` is the number of problems found while reading and applying the inventory.
-#[must_use]
 pub fn decide_pruning(
     inventory: &Inventory,
     present: &BTreeMap<String, bool>,

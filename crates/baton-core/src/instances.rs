@@ -3,15 +3,11 @@
 //! other server.
 
 pub mod cause;
-#[doc(hidden)]
 pub mod exposure;
-#[doc(hidden)]
 pub mod nodes;
 pub mod plan;
 pub mod protocol;
-#[doc(hidden)]
 pub mod rewind;
-#[doc(hidden)]
 pub mod role;
 pub mod settings;
 pub mod state;

@@ -21,7 +21,6 @@ pub mod model;
 pub mod report;
 pub mod rules;
 pub mod shards;
-#[doc(hidden)]
 pub mod standby;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

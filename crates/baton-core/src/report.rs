@@ -5,17 +5,12 @@ pub mod consul_keys;
 pub mod failover_time;
 pub mod live;
 pub mod prediction;
-#[doc(hidden)]
 pub mod printable;
 pub mod readiness;
 pub mod reason;
-#[doc(hidden)]
 pub mod receiver_errors;
-#[doc(hidden)]
 pub mod redact;
 pub mod server_death;
-#[doc(hidden)]
 pub mod share;
 pub mod status;
-#[doc(hidden)]
 pub mod warnings;

@@ -18,25 +18,21 @@ macro_rules! rules {
             pub const ALL: &[Self] = &[$(Self::$rule,)*];
 
             /// Returns the rule's name.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$rule => stringify!($rule),)* }
             }
 
             /// Returns the rule's section and number in docs/design.md.
-            #[must_use]
             pub const fn number(self) -> &'static str {
                 match self { $(Self::$rule => $number,)* }
             }
 
             /// Returns the module that enforces the rule.
-            #[must_use]
             pub const fn place(self) -> &'static str {
                 match self { $(Self::$rule => $place,)* }
             }
 
             /// Returns the rule's description.
-            #[must_use]
             pub const fn about(self) -> &'static str {
                 match self { $(Self::$rule => $about,)* }
             }
@@ -144,7 +140,6 @@ rules! {
 /// Checks whether a rule is enabled. Always true outside mutation tests.
 #[cfg(not(feature = "mutations"))]
 #[inline]
-#[must_use]
 pub const fn holds(_: Rule) -> bool {
     true
 }
@@ -162,7 +157,6 @@ mod switched {
     static OFF: AtomicUsize = AtomicUsize::new(usize::MAX);
 
     /// Checks whether a rule is enabled.
-    #[must_use]
     pub fn holds(rule: Rule) -> bool {
         OFF.load(Ordering::Relaxed) != rule as usize
     }

@@ -20,7 +20,6 @@ pub type Replicas = BTreeMap<String, BTreeSet<u16>>;
 ///
 /// The result must never change between versions of Baton. During an upgrade, two replicas would otherwise lead the
 /// same cluster under different Leases.
-#[must_use]
 pub fn shard_of(cluster: &ClusterKey, shards: u16) -> u16 {
     let shard = hash(&[&cluster.namespace, &cluster.name]).checked_rem(u64::from(shards));
     shard.and_then(|shard| u16::try_from(shard).ok()).unwrap_or_default()
@@ -65,7 +64,6 @@ pub enum Duty {
 impl Assignment<'_> {
     /// Returns whether the replica `me` should start or continue to monitor `shard`. A replica gives a shard up only
     /// when its successors have current probe results, and never during a recovery.
-    #[must_use]
     pub fn keeps(&self, shard: u16, me: &str, duty: Duty, replicas: &Replicas) -> bool {
         let warm = |name: &str| replicas.get(name).is_some_and(|shards| shards.contains(&shard));
         match duty {
@@ -79,7 +77,6 @@ impl Assignment<'_> {
 }
 
 /// Returns the assignment of each shard. It is empty without replicas.
-#[must_use]
 pub fn assign(shards: u16, replicas: &Replicas) -> BTreeMap<u16, Assignment<'_>> {
     let leaders = spread(shards, replicas, &BTreeMap::new());
     let standbys = spread(shards, replicas, &leaders);

@@ -27,7 +27,6 @@ pub struct SystemClock {
 
 impl SystemClock {
     /// Starts the clock. Create only one per process, because readings of different instances are not comparable.
-    #[must_use]
     pub fn start() -> Self {
         Self { started: forward() }
     }

@@ -29,7 +29,6 @@ use std::{pin::pin, sync::Arc};
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 
 pub use self::channels::{Inputs, Outputs};
-#[doc(hidden)]
 pub use self::failover::RETRY_MS;
 use self::{
     failover::RecoveryState,

@@ -30,26 +30,22 @@ pub struct ClusterState {
 
 impl ClusterState {
     /// Creates a copy of the cluster state from its parts.
-    #[must_use]
     pub fn new(snapshot: Snapshot, policy: Policy, history: History, view: Option<ClusterView>) -> Self {
         Self { snapshot, policy, history, view, topology: OnceLock::new() }
     }
 
     /// Returns the replication topology. It is computed on first use, because many readers do not need it.
-    #[must_use]
     pub fn topology(&self) -> &Topology {
         self.topology.get_or_init(|| Topology::of(&self.snapshot))
     }
 
     /// Returns the expected duration of a failover that starts now, in seconds. The view has a steadier value.
-    #[must_use]
     pub fn expected_failover_s(&self) -> Option<u64> {
         failover_time::expected_s(&self.snapshot, self.view.as_ref()?.readiness.would_promote.as_ref()?)
     }
 
     /// Returns the highest replication lag in seconds, or `None` if it is unknown. Delayed replicas, replicas under
     /// maintenance, and all replicas below them are excluded.
-    #[must_use]
     pub fn worst_lag(&self) -> Option<u64> {
         let expected = expected_to_lag(self);
         let servers = self.snapshot.servers.iter().filter(|(addr, _)| !expected.contains(addr));

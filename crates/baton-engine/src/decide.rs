@@ -82,7 +82,6 @@ pub struct Decision {
 }
 
 /// Evaluates a snapshot, and returns the cluster's status and the actions that are due.
-#[must_use]
 pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let policy = &facts.desired.policy;
     let topology = &Topology::of(snapshot);
@@ -192,7 +191,6 @@ fn next(
 /// read-only or without replicas. The new primary must replicate from it. This rule covers the server that the last
 /// failover replaced. It also covers one that an earlier failover replaced, unless that server has since caught up with
 /// the current primary's epoch. With `DetectOnly`, another tool may promote any server that has done so.
-#[must_use]
 pub fn primary(snapshot: &Snapshot, policy: &Policy, history: &History) -> Option<ServerAddr> {
     let known = snapshot.primary.clone();
     let found = Topology::of(snapshot).primary.or_else(|| known.clone());
@@ -229,7 +227,6 @@ fn took_part_in_epoch(snapshot: &Snapshot, old: &ServerAddr, new: &ServerAddr, l
 /// and it could return writable. That ends when it replicates, another server has its address, or a user dismisses it.
 ///
 /// A deleted pod does not return at its address.
-#[must_use]
 pub fn is_watched(snapshot: &Snapshot, policy: &Policy, history: &History, addr: &ServerAddr) -> bool {
     let primary = snapshot.primary.as_ref().and_then(|primary| snapshot.last(primary));
     let is_same = |seen: &Observation| {
@@ -248,20 +245,17 @@ pub fn is_watched(snapshot: &Snapshot, policy: &Policy, history: &History, addr:
 }
 
 /// Returns the servers to add to the cluster and the servers to remove from it.
-#[must_use]
 pub fn membership(snapshot: &Snapshot, policy: &Policy) -> (Vec<ServerAddr>, Vec<ServerAddr>) {
     (discovery::found(snapshot, policy), discovery::forgotten(snapshot, policy))
 }
 
 /// Returns the cause to record for a recovery that this analysis triggers.
-#[must_use]
 pub fn cause(analysis: &Analysis) -> Cause {
     Cause { analysis: analysis.code.name().to_owned(), server: analysis.server.clone(), reason: String::new() }
 }
 
 /// Converts the evidence of an analysis for the MysqlFailover record, with times relative to the first sign of the
 /// failure.
-#[must_use]
 pub fn evidence(analysis: &Analysis, first_sign: Mono) -> Vec<Evidence> {
     let relative = |at: Mono| {
         let (after, before) = (at.since_ms(first_sign), first_sign.since_ms(at));

@@ -42,7 +42,6 @@ pub struct Desired {
 
 impl Desired {
     /// Creates a desired state with only a policy, a primary and an epoch. The rest of the status is empty.
-    #[must_use]
     pub fn new(policy: Policy, primary: Option<ServerAddr>, epoch: Epoch) -> Self {
         Self { policy, primary, epoch, semi_sync: None, known: BTreeSet::new(), workload: None }
     }
@@ -68,11 +67,9 @@ pub struct History {
     #[serde(skip)]
     pub requests: Vec<Request>,
     /// The loss that each request for a guided recovery accepts, by the UID of the request.
-    #[doc(hidden)]
     #[serde(skip)]
     pub accepted_losses: BTreeMap<String, GtidSet>,
     /// The newest recovery of the primary, if it has promoted no server.
-    #[doc(hidden)]
     #[serde(skip)]
     pub unresolved: Option<Box<Recovery>>,
     /// Relocations of the replicas of failed intermediate primaries.
@@ -131,14 +128,11 @@ impl History {
     }
 
     /// Returns the newest recovery of the primary if it has promoted no server, unless the read is known to be stale.
-    #[doc(hidden)]
-    #[must_use]
     pub fn unresolved(&self) -> Option<&Recovery> {
         self.unresolved.as_deref().filter(|record| self.last.as_ref().is_none_or(|last| last.epoch < record.epoch))
     }
 
     /// Checks whether the last failover that involved `server` replaced it with another server.
-    #[must_use]
     pub fn replaced(&self, server: &ServerAddr) -> bool {
         let about = |past: &&Past| {
             let named = [&past.made, &past.old].into_iter().flatten().any(|addr| addr == server);
@@ -152,7 +146,6 @@ impl History {
 
 /// Returns the primary according to the newer of the status and the last MysqlFailover record. The record wins if the
 /// status still names the server that it replaced, because the executor may have died before the status was updated.
-#[must_use]
 pub fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<ServerAddr> {
     let replaced = |record: &&Recovery| {
         record.epoch >= desired.epoch && desired.primary.as_ref().is_none_or(|primary| *primary == record.old_primary)

@@ -86,7 +86,6 @@ impl<W: ClusterPorts> JobExecutor<W> {
     }
 
     /// Starts probing `servers`. A failed primary no longer shows its replicas, so the Job could not discover them.
-    #[doc(hidden)]
     pub fn include<'a>(&mut self, servers: impl IntoIterator<Item = &'a ServerAddr>) {
         for addr in servers {
             self.snapshot.servers.entry(addr.clone()).or_default();

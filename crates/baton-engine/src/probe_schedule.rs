@@ -49,7 +49,6 @@ pub struct ClusterProbeSchedule {
 
 /// Returns the probe schedule. The primary and the last semi-sync replica have a shorter interval, because writes wait for
 /// them. While the primary is failing, all servers are probed at the fast rate.
-#[must_use]
 pub fn probe_schedule(snapshot: &Snapshot, policy: &Policy, recovering: bool) -> ClusterProbeSchedule {
     let detection = &policy.detection;
     let members = snapshot.ledger.ackers();

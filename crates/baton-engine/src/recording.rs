@@ -55,7 +55,6 @@ struct Header {
 impl Recording {
     /// Records the given cluster state and the decision that follows from it. Returns `None` before the first reconcile
     /// pass.
-    #[must_use]
     pub fn of(cluster_state: ClusterState, version: &str) -> Option<Self> {
         let ClusterState { snapshot, policy, history, view, .. } = cluster_state;
         let view = view?;
@@ -84,14 +83,12 @@ impl Recording {
     }
 
     /// Replays the recording, and returns the decision of this version of Baton as lines of text.
-    #[must_use]
     pub fn play(&self) -> Vec<String> {
         let known = (self.epoch, self.readers.as_ref());
         render(&decide_without_requests(&self.policy, &self.history, known, self.snapshot.clone()).1)
     }
 
     /// Returns the recorded cluster state, with the view that this version of Baton derives from it.
-    #[must_use]
     pub fn into_state(self) -> ClusterState {
         let known = (self.epoch, self.readers.as_ref());
         let (snapshot, decision) = decide_without_requests(&self.policy, &self.history, known, self.snapshot);
@@ -101,7 +98,6 @@ impl Recording {
     /// Checks whether two lines of [`Self::decided`] or [`Self::play`] state the same part of a decision. Servers,
     /// analyses, reasons, verdicts and actions are compared. Explanations are not, because versions word them
     /// differently.
-    #[must_use]
     pub fn same_line(one: &str, other: &str) -> bool {
         without_explanation(one) == without_explanation(other)
     }

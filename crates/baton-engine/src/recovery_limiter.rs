@@ -96,7 +96,6 @@ pub struct RecoveryPermit(Option<(RecoveryLimiter, String)>);
 
 impl RecoveryPermit {
     /// Creates a permit that does not count against any limit.
-    #[must_use]
     pub fn free() -> Self {
         Self(None)
     }
@@ -116,8 +115,6 @@ impl Drop for RecoveryPermit {
 
 impl RecoveryLimiter {
     /// Creates a limiter that approaches its limit gradually, and only while the running recoveries take long.
-    #[doc(hidden)]
-    #[must_use]
     pub fn paced() -> Self {
         Self(Arc::new(Mutex::new(Queue { granted_at: Some(Mono(0)), ..Queue::default() })))
     }
@@ -127,14 +124,12 @@ impl RecoveryLimiter {
     }
 
     /// Returns the number of permits in use.
-    #[must_use]
     pub fn taken(&self) -> usize {
         self.queue().taken
     }
 
     /// Requests a permit for `cluster` at `now`. Higher priorities come first. `None` means that the cluster is queued
     /// and must ask again soon.
-    #[must_use]
     pub fn try_acquire(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
         let mut queue = self.queue();
         // Drop stale queue entries, including this cluster's own, so that an old permit request earns no waiting time.

@@ -78,7 +78,6 @@ pub fn predict_failure(cluster_state: &ClusterState, server: &ServerAddr) -> Res
 
 /// Returns what a reconcile pass would decide for `snapshot` without any user request, given the epoch and the previous
 /// set of read replicas. Also returns the snapshot with its primary updated.
-#[must_use]
 pub fn decide_without_requests(
     policy: &Policy,
     history: &History,

@@ -111,7 +111,6 @@ fn certificates(name: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
 }
 
 /// Returns the cryptography for TLS and random numbers, which the Kubernetes and MySQL clients use too.
-#[must_use]
 #[expect(
     deprecated,
     reason = "ring has no post-quantum algorithms, but builds for every platform with a C compiler alone"

@@ -103,7 +103,6 @@ pub struct Checked {
 }
 
 /// The values that `inspect` reads besides its findings.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Details {
     /// Hash of the definitions, the accounts and the retention of the binary logs. It is valid only within one process.
@@ -179,7 +178,6 @@ pub async fn check(source: &Source, target: Version, selection: &Selection) -> R
 ///
 /// # Errors
 /// The source is unreachable or rejects the login.
-#[doc(hidden)]
 pub async fn inspect(source: &Source, target: Version, selection: &Selection) -> Result<(Checked, Details)> {
     let mut details = Details::default();
     let mut connection = Endpoint::source(source).connect().await?;

@@ -48,7 +48,6 @@ pub struct Differences {
 
 impl Differences {
     /// Checks whether both servers have the same tables and rows.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty()
     }

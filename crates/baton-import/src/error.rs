@@ -84,7 +84,6 @@ impl Error {
     }
 
     /// Checks whether another attempt can succeed, on the server that is the primary by then.
-    #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(self.kind, ErrorKind::Connection | ErrorKind::Busy | ErrorKind::SchemaChanged)
             || self.is(code::DEMOTED)

@@ -37,7 +37,6 @@ pub use self::{
     snapshot::{Snapshot, WORKERS_MAX},
     state::{State, state},
 };
-#[doc(hidden)]
 pub use self::{
     check::{Details, Variables, forecast, inspect, is_inheritable},
     copy::{

@@ -77,7 +77,6 @@ impl Selection {
 
     /// Checks whether the applier's `error` is for a statement that only concerns an excluded database. MySQL applies
     /// the patterns of [`replication_filter`] neither to routines and events, nor to the object of a grant.
-    #[must_use]
     pub fn excludes_failed_statement(&self, error: &str) -> bool {
         // `GRANT ... IDENTIFIED BY` of MySQL 5.7 fails in this way, and also changes an account.
         if error.contains("error in your SQL syntax") {
@@ -103,7 +102,6 @@ impl Selection {
 ///
 /// The filter uses table patterns only. `REPLICATE_IGNORE_DB` would silently skip DDL on a copied table whenever the
 /// client's default database is an excluded one.
-#[must_use]
 pub fn replication_filter(selection: &Selection) -> String {
     let escape = |name: &str| name.replace('\\', r"\\").replace('_', r"\_").replace('%', r"\%");
     let excluded = selection.excluded_databases.iter().map(|name| format!("{}.%", escape(name)));

@@ -64,7 +64,6 @@ impl Snapshot {
     }
 
     /// Returns the transactions that the snapshot contains.
-    #[must_use]
     pub fn gtids(&self) -> &GtidSet {
         &self.gtids
     }

@@ -27,14 +27,12 @@ impl DiscoveredAccount {
     }
 
     /// Returns whether the server has been checked and no replication account was ever found.
-    #[must_use]
     pub fn none(&self) -> bool {
         self.missing && self.account.is_none()
     }
 }
 
 /// Returns an account that a server currently uses for replication, or else one that a server used earlier.
-#[must_use]
 pub fn best<'a>(all: impl Iterator<Item = &'a DiscoveredAccount>) -> Option<Arc<Account>> {
     let known = all.filter_map(|found| Some((found.missing, found.account.as_ref()?)));
     known.min_by_key(|(missing, _)| *missing).map(|(_, account)| Arc::clone(account))

@@ -6,15 +6,12 @@
 //! "GTID_EVENT" in the MariaDB documentation.
 
 pub(crate) mod authorship;
-#[doc(hidden)]
 pub mod changes;
 mod dump;
 #[cfg(any(test, feature = "testing"))]
 pub mod file;
 pub mod follow;
-#[doc(hidden)]
 pub mod last_log;
-#[doc(hidden)]
 pub mod merge;
 pub mod transactions;
 

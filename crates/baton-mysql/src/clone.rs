@@ -155,7 +155,6 @@ impl Cloner {
     ///
     /// # Errors
     /// [`SessionError`].
-    #[doc(hidden)]
     pub async fn cloned_bytes(&mut self) -> Result<(u64, u64), SessionError> {
         let label = "the query on performance_schema.clone_progress";
         let row = self.session.text_rows(label, dialect::instance::clone::PROGRESS, STEP_MS).await?.concat();
@@ -280,7 +279,6 @@ impl Cloner {
 }
 
 /// Returns whether the TLS mode requires certificate verification.
-#[must_use]
 pub fn verifies_certificates(options: &Options) -> bool {
     matches!(options.tls.mode, TlsMode::VerifyCa | TlsMode::VerifyIdentity)
 }
@@ -292,7 +290,6 @@ fn account(current: &str) -> String {
 }
 
 /// Returns the message for a failed probe.
-#[must_use]
 pub fn probe_error_message(error: &SessionError) -> String {
     match error.kind {
         FailureKind::Silent => "the server did not respond in time".to_owned(),

@@ -18,9 +18,7 @@ pub mod canary;
 pub mod change;
 pub mod clone;
 pub mod errant;
-#[doc(hidden)]
 pub mod events;
-#[doc(hidden)]
 pub mod instance;
 pub(crate) mod own;
 pub mod probe;
@@ -28,7 +26,6 @@ pub mod promotion;
 pub mod quarantine;
 pub mod semi_sync;
 pub(crate) mod survey;
-#[doc(hidden)]
 pub mod users;
 
 use baton_core::model::version::{Flavor, Version};
@@ -51,7 +48,6 @@ pub const MARK: &str = "SET @baton_mark = SYSDATE(6)";
 
 /// Builds a deadline guard: a statement that fails if more than `remaining_ms` have passed on the server's clock since
 /// [`MARK`]. The server then skips the remaining statements of the batch.
-#[must_use]
 pub fn deadline_guard(remaining_ms: u64) -> String {
     format!(
         "SET @baton_late = IF(SYSDATE(6) < CAST(@baton_mark AS DATETIME(6)) + INTERVAL {} SECOND_MICROSECOND, 0, \
@@ -69,7 +65,6 @@ pub const READ_ONLY_BEGIN: &str = "START TRANSACTION READ ONLY";
 pub const READ_ONLY_END: &str = "ROLLBACK";
 
 /// Sets every session variable that Baton's statements depend on, so that no global default or `init_connect` affects them.
-#[must_use]
 pub fn prepare(version: Version) -> String {
     let limit = match version.flavor {
         Flavor::MariaDb => ", max_statement_time = 0",
@@ -87,22 +82,17 @@ pub fn prepare(version: Version) -> String {
 }
 
 /// Quotes a name as an SQL identifier.
-#[doc(hidden)]
-#[must_use]
 pub fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('\0', "").replace('`', "``"))
 }
 
 /// Quotes a user and a host as an SQL account name. It means the same in every `sql_mode`, so a message can print it.
-#[doc(hidden)]
-#[must_use]
 pub fn account_name(user: &str, host: &str) -> String {
     [user, host].map(|part| if part.contains('\\') { identifier(part) } else { quote(part) }).join("@")
 }
 
 /// Returns the query for the admin address and port, which accept administrators when `max_connections` is reached.
 /// `None` if the version has no admin port.
-#[must_use]
 pub fn admin(version: Version) -> Option<&'static str> {
     match version.flavor {
         Flavor::MariaDb => Some("SELECT '*' AS address, @@extra_port AS port"),
@@ -112,7 +102,6 @@ pub fn admin(version: Version) -> Option<&'static str> {
 
 /// Quotes a string literal. The session must use `NO_BACKSLASH_ESCAPES`, so that the single quote is the only special
 /// character. NUL characters cannot be sent and are removed.
-#[must_use]
 pub fn quote(text: &str) -> String {
     format!("'{}'", text.replace('\0', "").replace('\'', "''"))
 }
@@ -120,7 +109,6 @@ pub fn quote(text: &str) -> String {
 /// Checks whether a user-defined query is read-only. The read-only transaction around the query already rejects data
 /// changes. This check also rejects what a transaction does not prevent: changing settings, administrative statements,
 /// named locks and writing files.
-#[must_use]
 pub fn only_reads(query: &str) -> bool {
     let mut words = query.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).filter(|word| !word.is_empty());
     let first = words.next().unwrap_or_default().to_ascii_uppercase();

@@ -35,19 +35,16 @@ pub struct SessionError {
 
 impl SessionError {
     /// Creates a timeout error. `label` names the request, as a statement (`STOP REPLICA`) or a noun phrase.
-    #[must_use]
     pub fn silent(label: &str, waited_ms: u64) -> Self {
         Self::new(FailureKind::Silent, &format!("no response to {label} within {waited_ms} ms"))
     }
 
     /// Creates an error of the given kind, without a MySQL error number.
-    #[must_use]
     pub fn new(kind: FailureKind, message: &str) -> Self {
         Self { kind, code: None, message: shorten(message), answered: 0 }
     }
 
     /// Removes the server's message, which may quote a statement that contains a secret.
-    #[must_use]
     pub fn without_server_message(self) -> Self {
         let code = self.code.unwrap_or_default();
         Self {
@@ -58,13 +55,11 @@ impl SessionError {
 
     /// Returns whether the statement reached the server after its deadline on the server's clock, and so had no effect
     /// ([`dialect::deadline_guard`]).
-    #[must_use]
     pub fn came_too_late(&self) -> bool {
         self.code == Some(dialect::TOO_LATE) && self.answered == 0
     }
 
     /// Returns whether the account lacks a privilege, or the requested table, variable or feature is unavailable.
-    #[must_use]
     pub fn lacks_privilege(&self) -> bool {
         // Access denied to a database, table, column, global operation, routine or another user's connection; unknown
         // table (two codes); unknown variable; unsupported feature.
@@ -72,8 +67,6 @@ impl SessionError {
     }
 
     /// Returns the `MESSAGE_TEXT` of a `SIGNAL` statement, if that is what raised the error.
-    #[doc(hidden)]
-    #[must_use]
     pub fn signal_text(&self) -> Option<&str> {
         let code = self.code.filter(|code| *code == ER_SIGNAL_EXCEPTION)?;
         self.message.strip_prefix(&code_prefix(code))
@@ -87,7 +80,6 @@ impl SessionError {
 
     /// Converts the error to a `Failure`, the form in which `baton_core` stores a failed probe. A closed connection
     /// counts as a missing response there.
-    #[must_use]
     pub fn failure(&self, at: Mono) -> Failure {
         let kind = if self.is_disconnect() { FailureKind::Silent } else { self.kind };
         Failure { at, kind, message: self.message.clone() }

@@ -105,7 +105,6 @@ struct Timing {
 impl MysqlServers {
     /// Creates an action executor without sessions. A session is opened on first use or by [`MysqlServers::warm`], or
     /// is supplied by the server's probe task ([`MysqlServers::adopt`]).
-    #[must_use]
     pub fn new(options: watch::Receiver<Arc<Options>>, now: Arc<dyn Fn() -> Mono + Send + Sync>) -> Self {
         Self {
             options,
@@ -118,7 +117,6 @@ impl MysqlServers {
     }
 
     /// Makes the servers' probe tasks hold the owner locks for the `MysqlCluster` with this UID.
-    #[must_use]
     pub fn owned_by(self, uid: &str) -> Self {
         Self { owner: Some(uid.to_owned()), ..self }
     }
@@ -162,13 +160,11 @@ impl MysqlServers {
 
     /// Returns whether a replication account is available for a server that has no channel: the one in the Secret, or
     /// one read from a replica.
-    #[must_use]
     pub fn has_account(&self) -> bool {
         self.options.borrow().replication.is_some() || self.inventory().replica_account().is_some()
     }
 
     /// Returns a server's `max_connections` and the number of its connections, or `None` if it does not tell them in time.
-    #[doc(hidden)]
     pub async fn connection_use(&self, addr: &ServerAddr) -> Option<[u64; 2]> {
         let (options, hints) = (self.options.borrow().clone(), ConnectionHints::default());
         let mut session = Session::connect(addr, &options, &hints, "baton/check", options.connect_ms).await.ok()?;

@@ -37,13 +37,10 @@ pub mod error;
 mod events;
 pub mod execute;
 mod innodb_status;
-#[doc(hidden)]
 pub mod last_commits;
-#[doc(hidden)]
 pub mod local;
 pub mod login;
 pub mod options;
-#[doc(hidden)]
 pub mod password_hash;
 mod passwords;
 pub mod privileges;
@@ -53,6 +50,5 @@ pub mod session;
 pub mod statement;
 pub mod survey;
 mod tls;
-#[doc(hidden)]
 pub mod unlogged;
 pub mod watch;

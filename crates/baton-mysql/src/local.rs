@@ -57,7 +57,6 @@ impl SqlError {
     }
 
     /// Removes the password of an account from the message, which can quote the statement.
-    #[must_use]
     pub fn without(self, user: &str, password: &Password) -> Self {
         Self { message: redact(&self.message, unlike_user((user, &password.0))), ..self }
     }
@@ -100,8 +99,6 @@ pub fn first<const N: usize>(rows: Vec<Vec<String>>) -> Result<[String; N], SqlE
 
 impl Login {
     /// Returns the options of a connection whose attribute `program_name` is `program`.
-    #[doc(hidden)]
-    #[must_use]
     pub fn options(&self, program: &str) -> OptsBuilder {
         OptsBuilder::default()
             .socket(Some(self.socket.to_string_lossy()))

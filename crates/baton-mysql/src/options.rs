@@ -92,7 +92,6 @@ impl Eq for Tls {}
 impl Tls {
     /// Creates a TLS configuration from the CA certificates `ca` and the client certificate and key `client`. `names`
     /// has the expected certificate names of servers that are addressed by IP address. A CA is always verified.
-    #[must_use]
     pub fn new(
         mode: TlsMode,
         ca: Option<Pem>,
@@ -107,7 +106,6 @@ impl Tls {
     }
 
     /// Whether connections to a server must be encrypted.
-    #[must_use]
     pub fn is_required(&self, addr: &ServerAddr) -> bool {
         match self.mode {
             TlsMode::Disabled => false,
@@ -162,7 +160,6 @@ pub struct Options {
 
 impl Options {
     /// Returns the options for a session that only needs to log in, as those of Jobs do.
-    #[must_use]
     pub fn for_account(account: Account, tls: Tls) -> Self {
         Self {
             operator: account,

@@ -96,7 +96,6 @@ impl Grants {
 }
 
 /// Returns the privileges that a failover needs and `held` lacks.
-#[must_use]
 pub fn missing(version: Version, held: &BTreeSet<String>) -> Vec<&'static str> {
     let needed = match version.flavor {
         Flavor::MariaDb => MARIADB,

@@ -121,7 +121,6 @@ impl ProbeCache {
     }
 
     /// Returns the naming scheme of the server's semi-sync plugins, or `None` if no plugin is loaded.
-    #[must_use]
     pub fn semi_sync_naming(&self) -> Option<SemiSyncNaming> {
         let has = |prefix: &str| self.semi_sync.iter().any(|(name, _)| name.starts_with(prefix));
         if has("rpl_semi_sync_source_") || has("rpl_semi_sync_replica_") {

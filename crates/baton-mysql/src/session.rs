@@ -141,7 +141,6 @@ impl Session {
 
     /// Connects with MySQL's largest packet size, and returns the driver's connection for streaming rows. The caller
     /// must set a deadline on every operation.
-    #[doc(hidden)]
     pub async fn connect_for_streaming(
         addr: &ServerAddr,
         options: &Options,
@@ -228,7 +227,6 @@ impl Session {
     }
 
     /// Runs one query within `budget_ms`, and returns its rows as text. NULL becomes an empty string.
-    #[doc(hidden)]
     pub async fn text_rows(
         &mut self,
         label: &str,
@@ -372,7 +370,6 @@ impl Session {
     }
 
     /// Returns the connection ID, which another session can pass to `KILL`.
-    #[must_use]
     pub fn id(&self) -> u64 {
         u64::from(self.conn.id())
     }

@@ -124,7 +124,6 @@ impl Database {
     }
 
     /// Like [`Self::run`], and passes each row of each result to `each`.
-    #[doc(hidden)]
     pub async fn run_with_rows(
         &self,
         statement: &str,
@@ -148,7 +147,6 @@ impl Database {
     }
 
     /// Logs in and prepares `statement` without running it. Returns the number of its placeholders.
-    #[doc(hidden)]
     pub async fn prepare(&self, statement: &str, limit: Duration) -> Result<usize, SessionError> {
         let prepare = async {
             let mut conn = self.connect().await?;

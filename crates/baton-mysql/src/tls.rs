@@ -29,7 +29,6 @@ impl Tls {
     ///
     /// # Errors
     /// A certificate or the key is unusable.
-    #[doc(hidden)]
     pub fn client_config(&self) -> io::Result<ClientConfig> {
         #[expect(deprecated, reason = "the provider of `baton_http::tls::provider`, which mysql_async uses too")]
         let (provider, mut roots) = (Arc::new(rustls::crypto::ring::default_provider()), RootCertStore::empty());

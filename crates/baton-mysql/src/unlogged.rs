@@ -56,7 +56,6 @@ pub struct Watch {
 
 impl Watch {
     /// Continues after a check that saw `set_at`. This watch assumes a write if the server counts no statements by user.
-    #[must_use]
     pub fn after(set_at: Option<String>) -> Self {
         Self { set_at, cautious: true, ..Self::default() }
     }

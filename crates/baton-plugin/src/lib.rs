@@ -6,7 +6,6 @@
 pub mod ack;
 mod anonymize;
 mod backup;
-#[doc(hidden)]
 pub mod cli;
 pub mod doctor;
 pub mod explain;
@@ -66,7 +65,6 @@ pub enum CommandOutcome {
 
 impl CommandOutcome {
     /// Returns the exit code, as documented in `--help` and docs/kubectl-baton.md.
-    #[must_use]
     pub const fn code(self) -> u8 {
         match self {
             Self::Done => 0,
@@ -125,7 +123,6 @@ pub enum PluginError {
 
 impl PluginError {
     /// Returns the exit code: 2 for a usage error, otherwise 1.
-    #[must_use]
     pub const fn code(&self) -> u8 {
         if matches!(self, Self::Usage(_)) { 2 } else { 1 }
     }

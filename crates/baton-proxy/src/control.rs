@@ -29,11 +29,9 @@ pub struct Assignment {
     /// the current primary.
     pub next: Option<Server>,
     /// The servers for the clients of the replica Service. `None` keeps the previous ones.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub readers: Option<Vec<Server>>,
     /// The servers that have failed. Their readers are closed.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<ServerAddr>,
     /// The connections to hold for a switchover.
@@ -136,16 +134,12 @@ pub struct Report {
     /// Number of connections whose login or state can never move. Locks, cursors and transactions do not count.
     pub unmovable: BTreeMap<String, u64>,
     /// Number of connections that a switchover would close now, by user name and reason. Earlier releases leave it out.
-    #[doc(hidden)]
     pub would_close: BTreeMap<String, BTreeMap<String, u64>>,
     /// The same for the readers that the stop of their replica would close.
-    #[doc(hidden)]
     pub would_close_readers: BTreeMap<String, BTreeMap<String, u64>>,
     /// Number of the connections that came through the replica Service, or `None` if the proxy has no port for them.
-    #[doc(hidden)]
     pub readers: Option<u64>,
     /// Number of the sessions of those readers on each server.
-    #[doc(hidden)]
     pub reader_sessions: BTreeMap<String, u64>,
     /// Number of clients that were refused because of `max_connections`.
     pub refused: u64,
@@ -188,7 +182,6 @@ macro_rules! reasons {
     ($($name:ident = $text:literal,)+) => {
         /// The reason why a proxy closes a connection.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        #[non_exhaustive]
         pub enum Reason { $(#[doc = $text] $name,)+ }
 
         impl Reason {
@@ -196,13 +189,11 @@ macro_rules! reasons {
             pub const ALL: &[Self] = &[$(Self::$name,)+];
 
             /// Returns the name in records, metrics and logs.
-            #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)+ }
             }
 
             /// Returns the explanation for the client.
-            #[must_use]
             pub fn explanation(self) -> &'static str {
                 match self { $(Self::$name => $text,)+ }
             }

@@ -64,14 +64,12 @@ pub struct Proxy {
 
 impl Proxy {
     /// Creates a proxy that holds all connections until its first assignment.
-    #[must_use]
     pub fn new(peers: impl Peers + 'static) -> Arc<Self> {
         Self::with_plan(Arc::new(peers), Plan::default())
     }
 
     /// Returns the proxy for the clients of the replica Service, which follows the assignments of this one. Creates it on
     /// first use.
-    #[doc(hidden)]
     pub fn readers(&self) -> Arc<Self> {
         let mut plan = Plan::default();
         plan.readers = Some([].into());
@@ -117,7 +115,6 @@ impl Proxy {
     }
 
     /// Checks whether the proxy has followed an assignment.
-    #[doc(hidden)]
     pub fn is_assigned(&self) -> bool {
         self.plan.borrow().access.is_some()
     }

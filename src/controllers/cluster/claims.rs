@@ -70,7 +70,6 @@ pub enum Duplicate {
 
 impl Duplicate {
     /// Returns the CamelCase reason for conditions, Events and metrics.
-    #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
             Self::Name { .. } => Reason::DuplicateClusterName.name(),
@@ -82,7 +81,6 @@ impl Duplicate {
 
 /// Grants names, servers and routes to the oldest `MysqlCluster` of each namespace that asks for them, as if none owned
 /// anything yet. Returns the rejected objects with the reason.
-#[must_use]
 pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterKey, Duplicate> {
     let mut by_age: Vec<_> = claimants.iter().collect();
     by_age.sort_by_key(|(key, claimant)| (&key.namespace, claimant.created, &claimant.uid));
@@ -178,7 +176,6 @@ impl Claims {
 
     /// Records the name, servers and routes that an object asks for. Returns the conflict if another object owns one of
     /// them.
-    #[must_use]
     pub fn claim(&self, key: &ClusterKey, wanted: Claimant) -> Option<Duplicate> {
         let mut namespaces = self.lock();
         let namespace = namespaces.entry(key.namespace.clone()).or_default();
@@ -222,7 +219,6 @@ impl Claims {
 
     /// Returns a receiver that is notified whenever a `MysqlCluster` enters or leaves an ownership conflict, or its
     /// conflict changes.
-    #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }

@@ -50,7 +50,6 @@ impl Secrets {
     }
 
     /// Checks whether these are the Secrets that `spec` names.
-    #[must_use]
     pub(crate) fn belong_to(&self, spec: &MysqlClusterSpec) -> bool {
         let name = |loaded: &Option<Loaded>| loaded.as_ref().map(|loaded| loaded.name().to_owned());
         self.credentials.name() == spec.credentials.secret_name

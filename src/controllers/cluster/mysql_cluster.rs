@@ -117,7 +117,6 @@ struct LoopState {
 
 impl Controller {
     /// Creates a controller that sends its output to `changes`. The controller waits while that channel is full.
-    #[must_use]
     pub fn new(client: &Client, scope: Scope, changes: mpsc::Sender<ClusterChange>) -> Self {
         let reread = broadcast::Sender::new(REREADS_MAX);
         let (synced, known) = (watch::Sender::new(false), watch::Sender::new(model::Known::new()));
@@ -142,7 +141,6 @@ impl Controller {
     }
 
     /// Sets whether the controller watches nodes. Without nodes, pods have no zone and no region.
-    #[must_use]
     pub fn with_nodes(self, nodes: bool) -> Self {
         Self { nodes, ..self }
     }
@@ -153,25 +151,21 @@ impl Controller {
     }
 
     /// Sets the channel that carries the global switch for automatic recoveries. Without it, recoveries are enabled.
-    #[must_use]
     pub fn with_switch(self, switch: RecoverySwitchReceiver) -> Self {
         Self { switch, ..self }
     }
 
     /// Returns a receiver that becomes true after the first list of clusters and of `MysqlFailover` records.
-    #[must_use]
     pub fn synced(&self) -> watch::Receiver<bool> {
         self.synced.subscribe()
     }
 
     /// Returns a receiver of all clusters with their latest status, including the rejected ones.
-    #[must_use]
     pub(crate) fn clusters(&self) -> watch::Receiver<model::Known> {
         self.known.subscribe()
     }
 
     /// Returns the registry of which `MysqlCluster` owns which replication topology.
-    #[must_use]
     pub fn owners(&self) -> Owners {
         self.owners.clone()
     }
@@ -182,7 +176,6 @@ impl Controller {
     }
 
     /// Returns the tracker of the recovery finalizers on all clusters and `MysqlFailover` records.
-    #[must_use]
     pub fn finalizers(&self) -> Finalizers {
         self.finalizers.clone()
     }

@@ -180,7 +180,6 @@ impl std::fmt::Debug for Reconciler {
 
 impl Reconciler {
     /// Creates the reconciler for the cluster `key`.
-    #[must_use]
     pub(crate) fn with_channels(client: &Client, key: ClusterKey, inputs: Channels) -> Self {
         Self {
             client: client.clone(),

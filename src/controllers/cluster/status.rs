@@ -75,7 +75,6 @@ impl StatusInput {
     /// Returns the fields whose changes must be written without the usual delay: the primary, the epoch, writability,
     /// the start or end of a recovery, and a problem with the spec. Intermediate phases are left out, because the
     /// `MysqlFailover` record reports them.
-    #[must_use]
     pub fn urgent_part(&self) -> impl PartialEq + use<> {
         let view = self.view.as_ref();
         let recovery = self.last_failover.as_ref().map(|last| (last.record.clone(), is_finished(last)));
@@ -89,20 +88,17 @@ impl StatusInput {
 
     /// Checks whether a recovery is running according to the engine or to its `MysqlFailover` record. Either of the two
     /// can show it first.
-    #[must_use]
     pub fn is_recovering(&self) -> bool {
         let recovering = self.view.as_ref().is_some_and(|view| view.recovering.is_some());
         recovering || self.last_failover.as_ref().is_some_and(|last| !is_finished(last))
     }
 
     /// Checks whether the primary is unreachable and no failover has started yet.
-    #[must_use]
     pub fn primary_unreachable(&self) -> bool {
         self.view.as_ref().is_some_and(|view| Reason::Unreachable.is(view.writable.reason))
     }
 
     /// Returns the epoch in the engine's view.
-    #[must_use]
     pub fn epoch(&self) -> Option<i64> {
         self.view.as_ref().and_then(|view| epoch(view.epoch, None))
     }
@@ -119,7 +115,6 @@ pub(crate) fn is_managed(cluster: &MysqlCluster) -> Option<bool> {
 }
 
 /// Renders the new status from `input` and the currently stored status `previous`.
-#[must_use]
 pub fn render(input: &StatusInput, previous: &MysqlClusterStatus, now: Timestamp) -> MysqlClusterStatus {
     let queried_name = input.view.as_ref().and_then(|view| view.name.clone());
     let mut status = MysqlClusterStatus {

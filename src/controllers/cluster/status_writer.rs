@@ -91,7 +91,6 @@ pub struct StatusWriter {
 
 impl StatusWriter {
     /// Creates the status writer for the cluster `key`.
-    #[must_use]
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
         Self {
             api: clusters(client, &key.namespace),
@@ -103,13 +102,11 @@ impl StatusWriter {
     }
 
     /// Shares the limit on concurrent writes with the writers of other clusters.
-    #[must_use]
     pub(crate) fn with_permits(self, permits: WritePermits) -> Self {
         Self { permits, ..self }
     }
 
     /// Overrides the minimum time between two ordinary writes.
-    #[must_use]
     pub fn with_pace(mut self, pace: Duration) -> Self {
         self.pace = pace;
         self

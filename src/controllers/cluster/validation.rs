@@ -113,7 +113,6 @@ pub enum Invalid {
 
 impl Invalid {
     /// Returns the CamelCase reason for conditions, Events and metrics.
-    #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
             Self::Address { .. }

@@ -27,7 +27,6 @@ pub use baton_client::render::operation::wanted;
 const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Returns the unfinished operations of `cluster`, oldest first.
-#[must_use]
 pub fn open(operations: &[MysqlOperation], records: &[MysqlFailover], cluster: &str) -> Vec<Operation> {
     let mut open: Vec<_> =
         operations.iter().filter(|object| object.spec.cluster_name == cluster && !is_finished(object)).collect();
@@ -44,7 +43,6 @@ fn is_finished(object: &MysqlOperation) -> bool {
 }
 
 /// Returns the finished operations of `cluster`, each with its conditions.
-#[must_use]
 pub fn finished_operations<'a>(
     operations: &'a [MysqlOperation],
     cluster: &str,
@@ -98,7 +96,6 @@ pub struct Operations {
 
 impl Operations {
     /// Creates the client for one namespace.
-    #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
         Self { api: Api::namespaced(client.clone(), namespace), pods: KnownPods::default() }
     }

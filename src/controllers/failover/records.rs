@@ -119,7 +119,6 @@ fn executed_by(name: &str, executor: Option<&str>) -> String {
 
 impl Records {
     /// Creates the store for the cluster `key`.
-    #[must_use]
     pub fn new(client: &Client, key: ClusterKey) -> Self {
         let clusters = stored_cluster::clusters(client, &key.namespace);
         let records = Api::namespaced(client.clone(), &key.namespace);
@@ -128,7 +127,6 @@ impl Records {
     }
 
     /// Overrides the deadline for each API call.
-    #[must_use]
     pub fn with_budget(mut self, budget: Duration) -> Self {
         self.budget = budget;
         self
@@ -183,7 +181,6 @@ impl Records {
     }
 
     /// Returns the namespace and name of the cluster.
-    #[must_use]
     pub fn key(&self) -> &ClusterKey {
         &self.key
     }

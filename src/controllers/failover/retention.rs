@@ -22,7 +22,6 @@ const RETENTION_MIN: SignedDuration = SignedDuration::from_mins(15);
 ///
 /// An object that a user named explicitly is never deleted. Applying its manifest again would recreate it and repeat
 /// the action.
-#[must_use]
 pub fn surplus<'a, K: ResourceExt>(finished: &[(&'a K, &[Condition])], keep: u32, now: Timestamp) -> Vec<&'a K> {
     let generated = |object: &K| object.meta().generate_name.as_ref().is_some_and(|prefix| !prefix.is_empty());
     let ended = |conditions: &[Condition]| conditions.iter().map(|condition| condition.last_transition_time.0).max();

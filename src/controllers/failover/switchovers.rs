@@ -62,13 +62,11 @@ const RECENT_COUNT: usize = 5;
 const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Checks whether a pod's labels request a switchover when the pod is deleted while it is the primary.
-#[must_use]
 pub fn switches_over_on_deletion(labels: &BTreeMap<String, String>) -> bool {
     labels.get(LABEL_ON_DELETION).is_some_and(|value| value == "SwitchOver")
 }
 
 /// Returns the switchovers of `cluster` that are due and have not started, oldest first.
-#[must_use]
 pub fn requests(
     switchovers: &[MysqlSwitchover],
     records: &[MysqlFailover],
@@ -88,7 +86,6 @@ pub fn requests(
 }
 
 /// Returns the finished switchovers of `cluster`, each with its conditions.
-#[must_use]
 pub fn finished_switchovers<'a>(
     switchovers: &'a [MysqlSwitchover],
     cluster: &str,
@@ -114,7 +111,6 @@ pub struct Refused {
 
 /// Returns the recently refused switchovers of `cluster` whose `PostUnsuccessfulFailover` hooks have not run. Dry runs
 /// are excluded.
-#[must_use]
 pub fn refusals_awaiting_hooks(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
     let refused = |object: &MysqlSwitchover| {
         let status = object.status.as_ref().filter(|status| status.phase == Some(SwitchoverPhase::Refused))?;
@@ -287,7 +283,6 @@ pub struct Switchovers {
 
 impl Switchovers {
     /// Creates the client for one namespace.
-    #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
         let guarded = Api::namespaced(client.clone(), namespace);
         Self { api: Api::namespaced(client.clone(), namespace), guarded }

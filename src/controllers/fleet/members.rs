@@ -113,7 +113,6 @@ pub struct Members {
 
 impl Members {
     /// Creates the client for the fleet `key`.
-    #[must_use]
     pub fn new(client: &Client, key: &ClusterKey) -> Self {
         let api = Api::namespaced(client.clone(), &key.namespace);
         Self { api, fleet: key.name.clone(), applied: BTreeMap::new(), hasher: RandomState::new() }

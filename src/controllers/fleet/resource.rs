@@ -124,43 +124,36 @@ impl Fleet {
     }
 
     /// Returns the namespace and name.
-    #[must_use]
     pub fn key(&self) -> ClusterKey {
         ClusterKey { namespace: self.object.namespace().unwrap_or_default(), name: self.object.name_any() }
     }
 
     /// Returns `metadata.generation`.
-    #[must_use]
     pub fn generation(&self) -> Option<i64> {
         self.object.metadata.generation
     }
 
     /// Returns `metadata.uid`.
-    #[must_use]
     pub fn uid(&self) -> String {
         self.object.uid().unwrap_or_default()
     }
 
     /// Checks whether the status does not reflect the current generation of the spec yet.
-    #[must_use]
     pub fn is_new(&self) -> bool {
         self.object.status.as_ref().and_then(|status| status.observed_generation) != self.object.metadata.generation
     }
 
     /// Checks whether `other` has the same spec.
-    #[must_use]
     pub fn has_same_spec(&self, other: &Self) -> bool {
         self.object.spec == other.object.spec
     }
 
     /// Returns the time between two reads of the inventory.
-    #[must_use]
     pub fn interval(&self) -> Duration {
         Duration::from_millis(self.object.spec.interval.as_ms()).max(INTERVAL_MIN)
     }
 
     /// Returns `spec.template`, the spec fields that all clusters of the fleet share.
-    #[must_use]
     pub fn template(&self) -> &Map<String, Value> {
         self.template.get_or_init(|| self.parse_template())
     }
@@ -184,7 +177,6 @@ impl Fleet {
     }
 
     /// Returns the rules for deleting `MysqlCluster` objects that the inventory no longer lists.
-    #[must_use]
     pub fn prune(&self) -> Prune {
         let prune = &self.object.spec.prune;
         Prune {
@@ -264,10 +256,8 @@ pub struct SyncResult {
     /// Condition reason in CamelCase.
     pub reason: &'static str,
     /// Number of listed clusters that are ready.
-    #[doc(hidden)]
     pub ready: usize,
     /// The listed clusters that could not fail over, each with the reason.
-    #[doc(hidden)]
     pub unprotected: Vec<String>,
 }
 
@@ -295,7 +285,6 @@ impl std::fmt::Debug for Fleets {
 
 impl Fleets {
     /// Creates the client for `namespaces`. An empty list means all namespaces.
-    #[must_use]
     pub fn new(client: &Client, namespaces: &[String]) -> Self {
         let apis = match namespaces {
             [] => vec![Api::all(client.clone())],

@@ -54,7 +54,6 @@ pub(crate) async fn template(
 
 /// Checks whether the event `on` of a running recovery is so old that Kubernetes may already have deleted its hook Job.
 /// A missing Job then does not prove that the hook has not run. `now_ms` is the wall-clock time.
-#[must_use]
 pub(crate) fn job_may_have_expired(recovery: &Recovery, on: Event, now_ms: u64) -> bool {
     let after_ms = match on {
         Event::OnFailureDetection | Event::PreFailover => Some(0),
@@ -84,7 +83,6 @@ pub(crate) struct HookInvocation<'a> {
 
 impl HookInvocation<'_> {
     /// Returns the name of the Job. Every leader derives the same name.
-    #[must_use]
     pub(crate) fn job(&self) -> String {
         let Self { uid, mark, run, .. } = self;
         jobs::name(&format!("{uid}/{mark}/{}/{:?}", run.hook, run.on), self.record, "hook")

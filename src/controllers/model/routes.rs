@@ -96,30 +96,22 @@ pub struct ExternalRoutes {
     /// The Service that points to the replicas.
     pub readers: Option<ServiceConfig>,
     /// The name and the options of each Service.
-    #[doc(hidden)]
     pub options: Vec<(String, crate::v1alpha1::mysql_cluster::routing::ServiceOptions)>,
     /// Baton's own proxy.
-    #[doc(hidden)]
     pub proxy: Option<ProxyRoute>,
     /// Whether the status has the condition of that proxy, whose objects may therefore exist.
-    #[doc(hidden)]
     pub has_proxy_status: bool,
     /// Whether the spec has `standby`, which the released `Desired` has no field for.
-    #[doc(hidden)]
     pub has_standby: bool,
     /// Further DNS names of the primary.
-    #[doc(hidden)]
     pub other_dns: Vec<DnsRoute>,
     /// The last result of `queries.domain`, if a DNS route may depend on it.
-    #[doc(hidden)]
     pub queried_domain: Option<String>,
     /// The hooks, which the released `Desired` has no field for. Read them with `Desired::hook_settings`.
-    #[doc(hidden)]
     pub hooks: HookSettings,
 }
 
 /// `spec.hooks`, and `spec.variables` by the names that hooks see.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct HookSettings {
     pub(crate) list: Vec<crate::v1alpha1::mysql_cluster::Hook>,
@@ -130,7 +122,6 @@ pub struct HookSettings {
 impl Eq for HookSettings {}
 
 /// Baton's own proxy in front of the primary.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProxyRoute {
     /// Its settings, with the Secrets that instances supply by default.
@@ -177,7 +168,6 @@ impl ExternalRoutes {
     }
 
     /// Returns a short description of each route that points to the primary, for messages.
-    #[must_use]
     pub fn writers(&self) -> Vec<String> {
         let names = self.dns_names().map(|dns| format!("DNS name {}", dns.name));
         let proxies = self.proxies.iter().map(|proxy| &proxy.name);

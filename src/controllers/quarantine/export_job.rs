@@ -98,7 +98,6 @@ impl Target {
 }
 
 /// Returns the export settings, or `None` if the spec configures no destination.
-#[must_use]
 pub fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServer>) -> Option<ExportSettings> {
     let names = pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.tls_name.clone()?)));
     let own_volumes = || {
@@ -122,7 +121,6 @@ pub fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServe
 }
 
 /// Returns the servers whose export has succeeded according to the status, with the name of each export Job.
-#[must_use]
 pub fn exported_servers(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
     let saved = status.quarantined.iter().filter_map(|entry| {
         let export = entry.export.as_ref().filter(|export| export.state == ExportState::Succeeded)?;
@@ -146,7 +144,6 @@ pub struct Export {
 impl Export {
     /// Describes the export of the errant transactions of the server `entry`. Returns `None` while their GTID set can
     /// still grow.
-    #[must_use]
     pub fn of(key: &ClusterKey, uid: &str, config: &ExportSettings, entry: &Quarantined) -> Option<Self> {
         let set = entry.extra.as_ref()?.to_string();
         let record = entry.record.as_deref().unwrap_or_default();
@@ -178,7 +175,6 @@ impl Export {
     }
 
     /// Returns the reason why no Job can perform this export, if there is one.
-    #[must_use]
     pub fn impossible(&self) -> Option<&'static str> {
         let reason = "the errant GTID set is too long for an export Job; follow status.quarantined[].instructions";
         (self.set.len() > SET_MAX).then_some(reason)
@@ -201,7 +197,6 @@ impl Export {
     }
 
     /// Builds the definition of the export Job.
-    #[must_use]
     pub fn task<'a>(
         &self,
         key: &'a ClusterKey,

@@ -25,7 +25,6 @@ pub struct RouteSecret {
 
 impl RouteSecret {
     /// Creates a reader with an empty cache for Secrets in `namespace`.
-    #[must_use]
     pub fn new(client: &Client, namespace: &str) -> Self {
         Self { api: Api::namespaced(client.clone(), namespace), cached: None }
     }

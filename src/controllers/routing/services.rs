@@ -73,7 +73,6 @@ pub enum RoutingError {
 
 impl RoutingError {
     /// Returns the CamelCase reason for conditions, Events and metrics.
-    #[must_use]
     pub fn category(&self) -> &'static str {
         match self {
             Self::Call(_) => Reason::ApiUnavailable.name(),
@@ -154,7 +153,6 @@ impl Published {
 
 impl Routing {
     /// Creates the router for the `MysqlCluster` with this `key` and `uid`.
-    #[must_use]
     pub fn new(client: &Client, key: ClusterKey, uid: &str, config: ServiceConfig) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
         let slices = Api::namespaced(client.clone(), &key.namespace);
@@ -208,7 +206,6 @@ impl Routing {
     }
 
     /// Returns the Service settings with which this router was created.
-    #[must_use]
     pub fn config(&self) -> &ServiceConfig {
         &self.config
     }

@@ -67,7 +67,6 @@ pub struct Conflict {
 
 impl Conflict {
     /// Returns the condition reason and message that report this conflict.
-    #[must_use]
     pub fn problem(&self) -> Problem {
         let Self { owner, server, uuid } = self;
         let message = format!(
@@ -203,7 +202,6 @@ impl Owners {
     }
 
     /// Subscribes to the topology ownership of one `MysqlCluster`.
-    #[must_use]
     pub fn subscribe(&self, key: &ClusterKey) -> watch::Receiver<Ownership> {
         self.lock().entries.entry(key.clone()).or_default().ownership.subscribe()
     }

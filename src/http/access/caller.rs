@@ -36,7 +36,6 @@ pub(super) async fn scope<T>(caller: Caller, response: impl Future<Output = T>) 
 }
 
 /// Returns the caller of the current request, or `None` if this task is not handling an HTTP request.
-#[must_use]
 pub fn current() -> Option<Caller> {
     CALLER.try_with(Clone::clone).ok()
 }

@@ -135,7 +135,6 @@ impl Entry {
 }
 
 /// Returns the analysis entries of a cluster, most urgent first.
-#[must_use]
 pub fn entries(cluster: &Cluster) -> Vec<Entry> {
     let mut by_server: BTreeMap<&ServerAddr, Vec<&Analysis>> = BTreeMap::new();
     let found = analysis::analyse(&cluster.picture.snapshot, &cluster.picture.policy);

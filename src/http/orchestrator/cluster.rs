@@ -109,7 +109,6 @@ impl NameMatch {
 
     /// Returns how `name` matches a cluster with these servers, or `None` if it does not match. `called` is true if
     /// `name` is the cluster's own name.
-    #[must_use]
     pub fn of<'a>(name: &str, called: bool, servers: impl IntoIterator<Item = &'a ServerAddr>) -> Option<Self> {
         if called {
             return Some(Self::Name);
@@ -139,7 +138,6 @@ pub struct ClusterInfo {
 
 impl Cluster {
     /// Returns the primary. If no primary is known, returns the server with the most direct replicas.
-    #[must_use]
     pub fn primary(&self) -> Option<&ServerAddr> {
         let known = self.picture.snapshot.primary.as_ref().or_else(|| self.picture.topology().primary.as_ref());
         known.or_else(|| {
@@ -150,25 +148,21 @@ impl Cluster {
 
     /// Returns the primary's `host:port`, which is how orchestrator names a cluster. A cluster without servers is named
     /// by its alias.
-    #[must_use]
     pub fn name(&self) -> String {
         self.primary().map_or_else(|| self.alias().to_owned(), ToString::to_string)
     }
 
     /// Returns the registered alias, or else the configured cluster name.
-    #[must_use]
     pub fn alias(&self) -> &str {
         self.registered.alias.as_deref().unwrap_or(&self.picture.policy.cluster_name)
     }
 
     /// Checks whether `name` is the cluster's registered alias or configured name.
-    #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         self.alias() == name || self.picture.policy.cluster_name == name
     }
 
     /// Returns a server's downtime or maintenance entry from the `MysqlRegistration`, or else from `spec.maintenance`.
-    #[must_use]
     pub fn maintenance_window(&self, addr: &ServerAddr) -> Option<MaintenanceWindow> {
         let server = addr.to_string();
         let mut registered = self.registered.downtimes.iter().chain(&self.registered.maintenance);
@@ -192,14 +186,12 @@ impl Cluster {
     }
 
     /// Converts a monotonic time to wall-clock time.
-    #[must_use]
     pub fn time(&self, at: Mono) -> Timestamp {
         let ago = i64::try_from(self.picture.snapshot.at.since_ms(at)).unwrap_or(i64::MAX);
         Timestamp::from_millisecond(self.seen_at.as_millisecond().saturating_sub(ago)).unwrap_or(self.seen_at)
     }
 
     /// Builds the `cluster-info` response.
-    #[must_use]
     pub fn info(&self) -> ClusterInfo {
         let failover = &self.picture.policy.failover;
         let acts = |mode| mode == Mode::Automatic && !self.picture.policy.paused;
@@ -330,7 +322,6 @@ pub(super) fn one_of<'a>(
 
 /// Finds the cluster that contains `server`. If several clusters list the address, prefers one that has successfully
 /// probed it.
-#[must_use]
 pub fn of_server<'a>(clusters: &'a [Cluster], server: &ServerAddr) -> Option<&'a Cluster> {
     let listing = clusters.iter().filter(|cluster| cluster.picture.snapshot.servers.contains_key(server));
     listing.min_by_key(|cluster| cluster.preference(|addr| addr == server))

@@ -42,7 +42,6 @@ pub(super) fn between_s(from: Timestamp, to: Timestamp) -> u64 {
 }
 
 /// Builds the API representation of a server, or returns `None` if the server is not in the cluster.
-#[must_use]
 pub fn instance(cluster: &Cluster, addr: &ServerAddr) -> Option<Instance> {
     let state = cluster.picture.snapshot.servers.get(addr)?;
     let probe = state.last.as_ref();

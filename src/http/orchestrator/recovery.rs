@@ -75,7 +75,6 @@ pub(super) fn key(server: &str) -> Option<Key> {
 }
 
 /// Returns the numeric ID by which orchestrator's clients identify a recovery.
-#[must_use]
 pub fn id(record: &MysqlFailover) -> u64 {
     let created = record.metadata.creation_timestamp.as_ref().map(|time| time.0);
     number(created, record.metadata.uid.as_deref())
@@ -90,7 +89,6 @@ pub(super) fn number(created: Option<Timestamp>, uid: Option<&str>) -> u64 {
 
 /// Returns orchestrator's `UID` of a recovery, which is the name of the MysqlFailover record and not its Kubernetes
 /// UID.
-#[must_use]
 pub fn uid(record: &MysqlFailover) -> &str {
     record.metadata.name.as_deref().unwrap_or_default()
 }
@@ -117,7 +115,6 @@ fn phase(record: &MysqlFailover) -> FailoverPhase {
 }
 
 /// Converts a failover record to orchestrator's recovery format.
-#[must_use]
 pub fn recovery(cluster: &Cluster, record: &MysqlFailover) -> Recovery {
     let nothing = MysqlFailoverStatus::default();
     let status = record.status.as_ref().unwrap_or(&nothing);
@@ -190,7 +187,6 @@ pub(super) fn acknowledged_at(record: &MysqlFailover) -> Option<Timestamp> {
 }
 
 /// Returns the steps of a recovery, oldest first.
-#[must_use]
 pub fn steps(record: &MysqlFailover) -> Vec<Step> {
     let steps = record.status.iter().flat_map(|status| &status.steps);
     let at = |ms| record.began().map(|began| stamp(later(began, ms))).unwrap_or_default();

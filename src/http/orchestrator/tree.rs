@@ -29,7 +29,6 @@ struct Node {
 }
 
 /// Renders the topology of a cluster, without a trailing newline.
-#[must_use]
 pub fn text(cluster: &Cluster, layout: Layout) -> String {
     let nodes = nodes(cluster);
     match layout {

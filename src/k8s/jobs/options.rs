@@ -32,15 +32,12 @@ pub struct PodOptions {
     /// Requests and limits of the containers of `job` hooks.
     pub hook_resources: Option<ResourceRequirements>,
     /// The nodes on which Job pods may run.
-    #[doc(hidden)]
     pub placement: Placement,
     /// Number of waiting Jobs of each kind in a namespace.
-    #[doc(hidden)]
     pub waiting: u8,
 }
 
 /// The scheduling fields of a pod.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
@@ -67,7 +64,6 @@ impl Eq for PodOptions {}
 impl PodOptions {
     /// Leaves the uid and groups of Job pods to OpenShift if `operator_uid` was assigned by it and no security context
     /// is configured. The operator's own uid cannot be copied, because each namespace has a different range.
-    #[must_use]
     pub fn for_operator_uid(mut self, operator_uid: Option<u32>) -> Self {
         if operator_uid.is_some_and(|uid| uid >= OPENSHIFT_UID_MIN) {
             self.security_context.get_or_insert_default();

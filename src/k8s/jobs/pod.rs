@@ -73,13 +73,11 @@ pub struct Program {
 }
 
 /// Builds an environment variable with a literal value.
-#[must_use]
 pub fn text(name: &str, value: impl Into<String>) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some(value.into()), value_from: None }
 }
 
 /// Builds an environment variable that is read from `key` of the Secret `of`.
-#[must_use]
 pub fn secret(name: &str, of: &str, key: &str) -> EnvVar {
     let selector = SecretKeySelector { key: key.to_owned(), name: of.to_owned(), optional: None };
     let source = EnvVarSource { secret_key_ref: Some(selector), ..EnvVarSource::default() };
@@ -87,7 +85,6 @@ pub fn secret(name: &str, of: &str, key: &str) -> EnvVar {
 }
 
 /// Builds an environment variable that is read from `key` of the Secret `of`, and is unset if that key is missing.
-#[must_use]
 pub fn optional_secret(name: &str, of: &str, key: &str) -> EnvVar {
     let mut variable = secret(name, of, key);
     let selector = variable.value_from.as_mut().and_then(|source| source.secret_key_ref.as_mut());
@@ -96,7 +93,6 @@ pub fn optional_secret(name: &str, of: &str, key: &str) -> EnvVar {
 }
 
 /// Builds the pod that runs `program`.
-#[must_use]
 pub fn of(setup: &Setup, program: &Program) -> PodSpec {
     let secrets = setup.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     PodSpec {
@@ -113,7 +109,6 @@ pub fn of(setup: &Setup, program: &Program) -> PodSpec {
 }
 
 /// Returns a pod security context that meets the "restricted" Pod Security Standard.
-#[must_use]
 pub fn restricted_pod_context() -> PodSecurityContext {
     PodSecurityContext {
         run_as_non_root: Some(true),
@@ -126,7 +121,6 @@ pub fn restricted_pod_context() -> PodSecurityContext {
 }
 
 /// Returns a container security context that meets the "restricted" Pod Security Standard.
-#[must_use]
 pub fn restricted_container_context() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
@@ -137,7 +131,6 @@ pub fn restricted_container_context() -> SecurityContext {
 
 /// Returns the memory-backed volume for `/tmp`. The MySQL driver reads certificates from files, and these must not
 /// reach a disk.
-#[must_use]
 pub fn tmp() -> Volume {
     Volume {
         name: "tmp".to_owned(),
@@ -184,7 +177,6 @@ fn container(setup: &Setup, program: &Program) -> Container {
 }
 
 /// Builds a mount of the volume `name` at `path`.
-#[must_use]
 pub fn mount(name: &str, path: &str, writable: bool) -> VolumeMount {
     VolumeMount {
         name: name.to_owned(),
@@ -195,7 +187,6 @@ pub fn mount(name: &str, path: &str, writable: bool) -> VolumeMount {
 }
 
 /// Builds a volume that exposes the keys of the Secret `of`.
-#[must_use]
 pub fn secret_volume(name: &str, of: &str) -> Volume {
     let source = SecretVolumeSource { secret_name: Some(of.to_owned()), ..SecretVolumeSource::default() };
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }

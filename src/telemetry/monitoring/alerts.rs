@@ -443,7 +443,6 @@ fn of_the_operator(code: Code) -> bool {
 }
 
 /// Returns the `for` duration of an analysis alert. A normal failover finishes well within it.
-#[must_use]
 pub fn hold(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "1m",
@@ -454,7 +453,6 @@ pub fn hold(severity: Severity) -> &'static str {
 
 /// Maps a severity to the conventional Prometheus label: `critical` to page, `warning` to notify, and `info` for
 /// information only.
-#[must_use]
 pub fn label(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "critical",

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 use super::{clusters, operator, panel};
 
 /// Returns each dashboard with its name, which is also the UID in its Grafana URL.
-#[must_use]
 pub fn all() -> Vec<(&'static str, Value)> {
     let cluster = json!({
         "name": "cluster",

@@ -23,7 +23,6 @@ pub struct Errors {
 impl History {
     /// Counts the unconfirmed inserts inside and outside `gap`. Each insert is checked against its own writer's gap,
     /// which is at least as long as `gap`.
-    #[must_use]
     pub fn errors(&self, gap: &Gap) -> Errors {
         let mut gaps: BTreeMap<u32, (u64, u64)> = BTreeMap::new();
         for attempt in self.acknowledged_in_order() {

@@ -28,13 +28,11 @@ pub struct DurationError(String);
 
 impl Duration {
     /// Creates a duration from milliseconds.
-    #[must_use]
     pub const fn from_ms(ms: u64) -> Self {
         Self { ms }
     }
 
     /// Returns the duration in milliseconds.
-    #[must_use]
     pub const fn as_ms(self) -> u64 {
         self.ms
     }
@@ -132,7 +130,6 @@ pub enum Truth {
 
 impl Truth {
     /// Returns the string used in a Kubernetes condition's `status` field.
-    #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::True => "True",

@@ -26,14 +26,12 @@ pub struct Expected {
 
 impl Expected {
     /// Returns the state in a cluster's status, or `None` if the status has neither a primary nor an epoch.
-    #[must_use]
     pub fn of(cluster: &MysqlCluster) -> Option<Self> {
         let status = cluster.status.as_ref().filter(|status| status.primary.is_some() || status.epoch.is_some())?;
         Some(Self { primary: status.primary.clone(), epoch: Some(status.epoch.unwrap_or_default()) })
     }
 
     /// Expects this primary, in any epoch.
-    #[must_use]
     pub fn with_primary(primary: String) -> Self {
         Self { primary: Some(primary), epoch: None }
     }

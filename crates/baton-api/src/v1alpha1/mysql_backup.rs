@@ -32,7 +32,6 @@ pub const LABEL_SCHEDULE: &str = "mysql.baton.dev/schedule";
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("self == oldSelf", "the spec is immutable; create a new MysqlBackup"))]
 #[x_kube(validation = ("!has(self.testOnly) || !has(self.restoreOnly)", "at most one of testOnly and restoreOnly can be set"))]
-#[non_exhaustive]
 pub struct MysqlBackupSpec {
     /// Name of the MysqlCluster in this namespace.
     #[schemars(length(min = 1, max = 52), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
@@ -65,7 +64,6 @@ pub struct MysqlBackupSpec {
 
 impl MysqlBackupSpec {
     /// Returns the spec of a backup with the default settings.
-    #[must_use]
     pub fn new(cluster_name: String) -> Self {
         Self {
             cluster_name,
@@ -81,7 +79,6 @@ impl MysqlBackupSpec {
 /// The table or database to bring back.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
-#[doc(hidden)]
 pub struct RestoreOnly {
     /// Name of the database at the restored moment.
     #[schemars(length(min = 1, max = 64))]
@@ -111,7 +108,6 @@ pub struct RestoreOnly {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.time), has(self.beforeGtid), has(self.backup)].filter(x, x).size() <= 1", "at most one of time, beforeGtid and backup can be set"))]
-#[doc(hidden)]
 pub struct TestTarget {
     /// Time in RFC 3339 format, for example 2027-01-05T09:30:00Z.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -130,7 +126,6 @@ pub struct TestTarget {
 }
 
 /// Returns the default of `spec.timeout`.
-#[must_use]
 pub fn timeout() -> Duration {
     Duration::from_ms(24 * 3_600_000)
 }
@@ -186,7 +181,6 @@ pub struct MysqlBackupStatus {
     pub test: Option<RestoreTest>,
 
     /// True if this object makes no backup, because it has spec.testOnly or spec.restoreOnly.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub test_only: bool,
 

@@ -11,12 +11,10 @@ pub mod failover;
 pub mod hooks;
 pub mod instances;
 pub mod promotion;
-#[doc(hidden)]
 pub mod proxy;
 pub mod repair;
 pub mod routing;
 pub mod servers;
-#[doc(hidden)]
 pub mod standby;
 pub mod status;
 
@@ -105,7 +103,6 @@ pub(crate) fn mysql_port() -> u16 {
 #[x_kube(validation = ("!has(self.routing) || !has(self.routing.proxy) || has(self.routing.primaryService) || has(self.instances) && !has(self.servers) && !has(self.podSelector)", "routing.proxy requires routing.primaryService"))]
 #[x_kube(validation = ("self.discovery.addresses != 'Resolve'", "discovery.addresses Resolve is not supported yet; list the servers by IP address"))]
 #[x_kube(validation = ("self.failover.detachLost", "failover.detachLost false is not supported yet: replicas that cannot replicate from the new primary always keep their receiver threads stopped"))]
-#[non_exhaustive]
 pub struct MysqlClusterSpec {
     /// Name of the cluster in hook variables and in the orchestrator-compatible API. Must be unique in the namespace: a
     /// second MysqlCluster with the same name is not managed and reports DuplicateClusterName. Default: the result of

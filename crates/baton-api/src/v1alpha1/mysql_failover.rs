@@ -103,28 +103,24 @@ pub struct MysqlFailoverSpec {
 
 impl MysqlFailover {
     /// Returns `status.startedAt`, or the creation time if that is not set.
-    #[must_use]
     pub fn began(&self) -> Option<Timestamp> {
         let started = self.status.as_ref().and_then(|status| status.started_at.as_ref());
         started.map(|time| time.0).or(self.metadata.creation_timestamp.as_ref().map(|time| time.0))
     }
 
     /// Checks whether this recovery made the first primary of a new cluster writable. Nothing had failed in that case.
-    #[must_use]
     pub fn is_first_start(&self) -> bool {
         let labeled = self.metadata.labels.as_ref().is_some_and(|labels| labels.contains_key(LABEL_FIRST_START));
         labeled && self.spec.cause.analysis != FORCED
     }
 
     /// Returns the user named in the `acknowledged-by` annotation, unless it is absent or empty.
-    #[must_use]
     pub fn acknowledger(&self) -> Option<&str> {
         let annotations = self.metadata.annotations.as_ref()?;
         annotations.get(ANNOTATION_ACKNOWLEDGED_BY).map(String::as_str).filter(|name| !name.is_empty())
     }
 
     /// Checks whether this recovery is acknowledged, in its status or by annotation.
-    #[must_use]
     pub fn acknowledged(&self) -> bool {
         // A switchover always counts as acknowledged, because a user requested it.
         let known = self.spec.cause.analysis == SWITCHOVER;

@@ -191,7 +191,6 @@ pub struct AuditEntry {
 
 impl MaintenanceWindow {
     /// Creates a downtime or maintenance window for `server`.
-    #[must_use]
     pub fn new(server: String, since: Timestamp, until: Timestamp, owner: String, reason: String) -> Self {
         Self { server, since: Time(since), until: Time(until), reason, owner }
     }
@@ -199,7 +198,6 @@ impl MaintenanceWindow {
 
 impl Candidate {
     /// Creates a promotion rule for `server` that expires at `until`.
-    #[must_use]
     pub fn new(server: String, rule: PromotionRule, until: Timestamp) -> Self {
         Self { server, rule, until: Time(until) }
     }
@@ -207,7 +205,6 @@ impl Candidate {
 
 impl Pool {
     /// Creates a pool that expires at `until`.
-    #[must_use]
     pub fn new(name: String, servers: Vec<String>, until: Timestamp) -> Self {
         Self { name, servers, until: Time(until) }
     }
@@ -215,7 +212,6 @@ impl Pool {
 
 impl MysqlRegistrationSpec {
     /// Returns the spec without the entries that have expired at `now`.
-    #[must_use]
     pub fn at(mut self, now: Timestamp) -> Self {
         self.downtimes.retain(|rest| rest.until.0 > now);
         self.maintenance.retain(|rest| rest.until.0 > now);
@@ -226,7 +222,6 @@ impl MysqlRegistrationSpec {
 
     /// Converts the downtimes and maintenance windows to entries of a `MysqlCluster`'s `spec.maintenance`, which have
     /// the same effect.
-    #[must_use]
     pub fn rests(&self) -> Vec<Maintenance> {
         let entry = |rest: &MaintenanceWindow| Maintenance {
             servers: vec![rest.server.clone()],

@@ -170,7 +170,6 @@ pub enum SwitchoverPhase {
 
 impl SwitchoverPhase {
     /// Checks whether this is a final phase.
-    #[must_use]
     pub fn finished(self) -> bool {
         !matches!(self, Self::Pending | Self::Prepared | Self::Running)
     }

@@ -14,7 +14,6 @@ pub const ANNOTATION_USER: &str = "mysql.baton.dev/user";
 /// Annotation on a `MysqlUser` or `MysqlDatabase`. A new value makes Baton check the object at once.
 pub const ANNOTATION_RECONCILE: &str = "mysql.baton.dev/reconcile";
 /// Annotation with which a Secret in another namespace agrees to be filled: the `MysqlUser`, as `NAMESPACE/NAME`.
-#[doc(hidden)]
 pub const ANNOTATION_COPY_OF: &str = "mysql.baton.dev/copy-of";
 
 /// The account, its grants and its Secret.
@@ -43,7 +42,6 @@ pub const ANNOTATION_COPY_OF: &str = "mysql.baton.dev/copy-of";
 #[x_kube(validation = ("self.clusterName == oldSelf.clusterName", "clusterName is immutable; create a new MysqlUser"))]
 #[x_kube(validation = ("has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)", "name is immutable; create a new MysqlUser"))]
 #[x_kube(validation = ("self.host == oldSelf.host", "host is immutable; create a new MysqlUser"))]
-#[non_exhaustive]
 pub struct MysqlUserSpec {
     /// Name of the MysqlCluster in this namespace. Immutable.
     #[schemars(length(min = 1, max = 52), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
@@ -106,7 +104,6 @@ pub struct MysqlUserSpec {
 
 /// A Secret in another namespace.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
-#[doc(hidden)]
 pub struct SecretCopy {
     /// Namespace of the Secret.
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]

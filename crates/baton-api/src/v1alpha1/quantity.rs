@@ -33,7 +33,6 @@ pub struct Quantity(pub String);
 
 impl Quantity {
     /// Returns the amount in bytes or cores, rounded up, or `None` if the text is not a quantity.
-    #[must_use]
     pub fn amount(&self) -> Option<u64> {
         let (number, suffix) = self.0.split_at(self.0.trim_end_matches(char::is_alphabetic).len());
         let factor = SUFFIXES.iter().find(|(name, _)| *name == suffix)?.1;
@@ -43,7 +42,6 @@ impl Quantity {
     }
 
     /// Writes a number of bytes with the largest binary suffix that represents it exactly.
-    #[must_use]
     pub fn of_bytes(bytes: u64) -> Self {
         let suffixes = [(40, "Ti"), (30, "Gi"), (20, "Mi"), (10, "Ki")];
         let exact = suffixes.into_iter().find(|(bits, _)| bytes > 0 && bytes.trailing_zeros() >= *bits);

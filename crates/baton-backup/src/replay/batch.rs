@@ -92,26 +92,22 @@ impl Batch {
     }
 
     /// Returns the GTID set that the server must have after this batch.
-    #[must_use]
     pub fn planned(&self) -> &GtidSet {
         &self.after.planned
     }
 
     /// Returns the number of transactions to apply.
-    #[must_use]
     pub fn transactions(&self) -> u64 {
         self.applied.count()
     }
 
     /// Returns the GTIDs that the applier adds to `gtid_executed`. It never sees those of merged or skipped
     /// transactions.
-    #[must_use]
     pub fn recorded(&self) -> GtidSet {
         self.applied.subtract(&self.merged_into(&self.applied))
     }
 
     /// Returns the transactions that were merged into those of `executed`.
-    #[must_use]
     pub fn merged_into(&self, executed: &GtidSet) -> GtidSet {
         let done = self.groups.iter().filter(|group| executed.has(&group.first.source, group.first.number));
         done.fold(GtidSet::default(), |all, group| all.union(&group.others))

@@ -58,10 +58,8 @@ pub struct History {
     /// Forced failovers that users have requested and that have not started, oldest first.
     pub requests: Vec<Request>,
     /// The loss that each request for a guided recovery accepts, by the UID of the request.
-    #[doc(hidden)]
     pub accepted_losses: BTreeMap<String, GtidSet>,
     /// The newest recovery of the primary, if it has promoted no server.
-    #[doc(hidden)]
     pub unresolved: Option<Box<Recovery>>,
     /// All started recoveries of intermediate primaries.
     pub relocations: Vec<Earlier>,
@@ -90,7 +88,6 @@ pub(super) fn epoch(record: &MysqlFailover) -> Epoch {
 }
 
 /// Builds the recovery history of `cluster` at `now`. The `MysqlFailover` records of other clusters are ignored.
-#[must_use]
 pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> History {
     let mut own: Vec<_> = records.iter().filter(|record| record.spec.cluster_name == cluster).collect();
     own.sort_by_key(|record| std::cmp::Reverse((epoch(record), record.name_any())));
@@ -135,7 +132,6 @@ pub fn history(records: &[MysqlFailover], cluster: &str, now: Timestamp) -> Hist
 
 /// Summarizes the newest recovery of the primary of `cluster`, for the cluster's status. With `switched`, only
 /// switchovers are considered. The first start of a cluster never is.
-#[must_use]
 pub fn summary(records: &[MysqlFailover], cluster: &str, switched: bool) -> Option<FailoverSummary> {
     let of_primary = |record: &&MysqlFailover| record.spec.role == LostRole::Primary && phase(record).is_some();
     let own = records.iter().filter(|record| record.spec.cluster_name == cluster).filter(of_primary);
@@ -203,7 +199,6 @@ fn accepted_loss(record: &MysqlFailover) -> Option<Result<GtidSet, String>> {
 }
 
 /// Parses the GTID set whose loss a user accepts.
-#[doc(hidden)]
 pub fn parse_accepted_loss(text: &str) -> Result<GtidSet, String> {
     if text.len() > ACCEPTED_LOSS_LEN_MAX {
         return Err(format!("the GTID set is longer than {ACCEPTED_LOSS_LEN_MAX} bytes; join its intervals"));
@@ -254,7 +249,6 @@ fn request(record: &MysqlFailover, records: &[MysqlFailover]) -> Option<Request>
 }
 
 /// Checks whether a recovery has started and no user has acknowledged it.
-#[must_use]
 pub fn is_unacknowledged(record: &MysqlFailover) -> bool {
     phase(record).is_some() && !record.acknowledged()
 }
@@ -264,7 +258,6 @@ pub fn is_unacknowledged(record: &MysqlFailover) -> bool {
 ///
 /// Also keeps each record that still blocks automatic failovers: a promotion that is younger than the cooldown
 /// `block_ms` and has not been acknowledged.
-#[must_use]
 pub fn surplus<'a>(
     records: &'a [MysqlFailover],
     cluster: &str,
@@ -296,7 +289,6 @@ pub fn surplus<'a>(
 
 /// Returns how long the leader must wait before it takes over an unfinished recovery that is handed to a Job or leased
 /// by one. Returns `None` if the leader need not wait.
-#[doc(hidden)]
 pub fn hold(record: &MysqlFailover) -> Option<JobReservation> {
     let status = record.status.as_ref()?;
     let job = status.job.as_ref().filter(|job| job.message.is_none())?;

@@ -68,7 +68,6 @@ fn set(text: &str) -> Result<GtidSet, RecordError> {
 }
 
 /// Converts the cause of a recovery to `spec.cause` of a `MysqlFailover`.
-#[must_use]
 pub fn cause_of(cause: &Cause) -> FailoverCause {
     FailoverCause {
         analysis: cause.analysis.clone(),
@@ -78,7 +77,6 @@ pub fn cause_of(cause: &Cause) -> FailoverCause {
 }
 
 /// Converts the failed server's role to `spec.role` of a `MysqlFailover`.
-#[must_use]
 pub fn role_of(part: FailedRole) -> LostRole {
     match part {
         FailedRole::Primary => LostRole::Primary,
@@ -87,7 +85,6 @@ pub fn role_of(part: FailedRole) -> LostRole {
 }
 
 /// Converts `spec.role` of a `MysqlFailover` to the failed server's role in the core.
-#[must_use]
 pub fn read_role(role: LostRole) -> FailedRole {
     match role {
         LostRole::Primary => FailedRole::Primary,
@@ -97,7 +94,6 @@ pub fn read_role(role: LostRole) -> FailedRole {
 
 /// Converts a recovery to the status of its `MysqlFailover`. The caller fills in the conditions, the executor lease,
 /// the pod names, the observed generation and a missing start time.
-#[must_use]
 pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
     MysqlFailoverStatus {
         observed_generation: None,
@@ -147,7 +143,6 @@ pub fn status_of(recovery: &Recovery) -> MysqlFailoverStatus {
 }
 
 /// Converts a phase from its core form to its API form.
-#[must_use]
 pub fn phase_of(phase: Phase) -> FailoverPhase {
     match phase {
         Phase::Pending => FailoverPhase::Pending,
@@ -163,7 +158,6 @@ pub fn phase_of(phase: Phase) -> FailoverPhase {
 }
 
 /// Converts a phase from its API form to its core form.
-#[must_use]
 pub fn read_phase(phase: FailoverPhase) -> Phase {
     match phase {
         FailoverPhase::Pending => Phase::Pending,
@@ -217,7 +211,6 @@ fn lost_of(loss: &Loss) -> LostStatus {
 }
 
 /// Converts a step of a recovery to its entry in the status.
-#[must_use]
 pub fn step_of(step: &StepRecord) -> StepStatus {
     let (outcome, reason) = match &step.outcome {
         Outcome::Done => (StepOutcome::Done, None),
@@ -392,22 +385,16 @@ const EVENTS: [(HookEvent, Event); 8] = [
 ];
 
 /// Converts a hook event from its API form to its core form.
-#[must_use]
-#[doc(hidden)]
 pub fn read_event(on: HookEvent) -> Event {
     EVENTS.iter().find(|(word, _)| *word == on).map_or(Event::OnFailureDetection, |(_, event)| *event)
 }
 
 /// Converts a hook event from its core form to its API form.
-#[must_use]
-#[doc(hidden)]
 pub fn event_of(on: Event) -> HookEvent {
     EVENTS.iter().find(|(_, event)| *event == on).map_or(HookEvent::OnFailureDetection, |(word, _)| *word)
 }
 
 /// Returns the name of a recovery phase as it appears in MysqlFailover records.
-#[must_use]
-#[doc(hidden)]
 pub fn phase_name(phase: Phase) -> &'static str {
     match phase {
         Phase::Pending => "Pending",

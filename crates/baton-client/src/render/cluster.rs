@@ -23,20 +23,17 @@ use super::{command, health::Finding, instances, times};
 use crate::records::history::history;
 
 /// Returns the cluster's condition of type `kind`.
-#[must_use]
 pub fn condition<'a>(cluster: &'a MysqlCluster, kind: &str) -> Option<&'a Condition> {
     cluster.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)
 }
 
 /// Parses a server's role. A role that this version does not know is `Unknown`.
-#[doc(hidden)]
 pub fn role(server: &ServerStatus) -> Role {
     Role::deserialize(StrDeserializer::<Error>::new(&server.role)).unwrap_or(Role::Unknown)
 }
 
 /// Joins a server's problems into one line. A problem that one of the server's analyses also reports is shortened to
 /// the analysis code.
-#[must_use]
 pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
     let own = |one: &&AnalysisStatus| one.server.as_ref() == Some(&server.address);
     let analysis = |problem: &String| status.analyses.iter().filter(own).find(|one| one.message == *problem);
@@ -45,7 +42,6 @@ pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
 }
 
 /// Describes a quarantined server's errant transactions, for example `3 errant transactions`.
-#[must_use]
 pub fn errant_summary(one: &QuarantineStatus) -> String {
     match one.extra.as_ref().map(|extra| extra.count) {
         Some(1) => "1 errant transaction".to_owned(),
@@ -55,7 +51,6 @@ pub fn errant_summary(one: &QuarantineStatus) -> String {
 }
 
 /// Explains why a server is quarantined, and whether its errant transactions may have been confirmed to clients.
-#[must_use]
 pub fn quarantine_reason(one: &QuarantineStatus) -> String {
     let confirmed = match one.acknowledged {
         AcknowledgedStatus::Impossible => "no client saw these writes succeed",
@@ -65,7 +60,6 @@ pub fn quarantine_reason(one: &QuarantineStatus) -> String {
 }
 
 /// Returns the recommended action for the analysis `code`.
-#[must_use]
 pub fn advice(code: &str) -> &'static str {
     let known = Code::ALL.iter().find(|known| known.name() == code);
     known.map_or("Unknown to this plugin version. See docs/analyses.md of the operator's version.", |known| {
@@ -75,7 +69,6 @@ pub fn advice(code: &str) -> &'static str {
 
 /// Returns what the user can do about a finding, and what Baton will do. Empty if the finding's message has all that is
 /// known.
-#[must_use]
 pub fn next_steps(cluster: &MysqlCluster, finding: &Finding<'_>, now: Timestamp) -> String {
     match finding.analysis {
         Some(analysis) => advice(&analysis.code).to_owned(),
@@ -118,7 +111,6 @@ enum Case<'a> {
 }
 
 /// Checks whether the analysis `code` can trigger a failover.
-#[doc(hidden)]
 pub fn triggers_failover(code: &str) -> bool {
     Code::ALL.iter().any(|known| known.name() == code && known.row().act == Act::Failover)
 }
@@ -151,7 +143,6 @@ fn classify<'a>(cluster: &'a MysqlCluster, ready: &Condition) -> Case<'a> {
 }
 
 /// Checks whether something prevents an automatic failover from starting.
-#[doc(hidden)]
 pub fn is_blocked(cluster: &MysqlCluster) -> bool {
     let case = condition(cluster, "FailoverReady").map(|ready| classify(cluster, ready));
     matches!(case, Some(Case::StallIgnored | Case::Cooldown | Case::Blocked))
@@ -159,7 +150,6 @@ pub fn is_blocked(cluster: &MysqlCluster) -> bool {
 
 /// Derives the failover prediction from the `FailoverReady` condition. Returns `None` if the operator has not set that
 /// condition yet.
-#[must_use]
 pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
     let ready = condition(cluster, "FailoverReady")?;
     let (case, reason) = (classify(cluster, ready), &ready.reason);
@@ -189,32 +179,26 @@ pub fn verdict(cluster: &MysqlCluster) -> Option<Verdict> {
 
 /// Returns the message of the `Paused` condition if the operator-wide pause is active. The message says who paused all
 /// clusters and how to resume them.
-#[must_use]
 pub fn global_pause(cluster: &MysqlCluster) -> Option<String> {
     condition(cluster, "Paused").filter(|found| Reason::AllPaused.is(&found.reason)).map(|found| found.message.clone())
 }
 
 /// A setting, maintenance window or cooldown that limits automatic failover.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Restriction {
     /// Description in one line. For a pause or a cooldown, it includes the command that clears it.
-    #[doc(hidden)]
     pub text: String,
     /// For a cooldown, the name of the `MysqlFailover` to acknowledge.
-    #[doc(hidden)]
     pub record: Option<String>,
 }
 
 /// Lists the pauses, `DetectOnly` settings, maintenance windows and cooldowns that limit automatic failover. Pauses and
 /// cooldowns come with the command that clears them.
-#[must_use]
 pub fn restriction_lines(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<String> {
     restrictions(cluster, records, now).into_iter().map(|restriction| restriction.text).collect()
 }
 
 /// Lists the same restrictions as [`restriction_lines`], each cooldown with the name of its MysqlFailover record.
-#[doc(hidden)]
 pub fn restrictions(cluster: &MysqlCluster, records: &[MysqlFailover], now: Timestamp) -> Vec<Restriction> {
     let (namespace, name, spec) = (cluster.namespace().unwrap_or_default(), cluster.name_any(), &cluster.spec);
     let mut lines: Vec<_> = global_pause(cluster).into_iter().collect();

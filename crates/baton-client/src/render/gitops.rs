@@ -21,7 +21,6 @@ const MARKS: [(&str, &str); 4] = [
 
 /// Returns a warning if Argo CD or Flux may revert a change to `field` of `spec`. `cluster` must be the object from
 /// before the change, because the change takes over the field's ownership.
-#[must_use]
 pub fn hint(cluster: &MysqlCluster, field: &str) -> Option<String> {
     let name = cluster.name_any();
     let owns = |fields: &Value| fields.get("f:spec").is_some_and(|spec| spec.get(format!("f:{field}")).is_some());

@@ -66,7 +66,6 @@ impl<'a> Finding<'a> {
     }
 
     /// Converts an analysis.
-    #[must_use]
     pub fn of_analysis(found: &'a AnalysisStatus) -> Self {
         let finding = Self::new(Risk::of_analysis(&found.code), &found.code, &found.message);
         Self { server: found.server.as_deref(), since: Some(found.since.0), analysis: Some(found), ..finding }
@@ -82,13 +81,11 @@ pub struct Health<'a> {
 
 impl<'a> Health<'a> {
     /// Evaluates a cluster at the current time.
-    #[must_use]
     pub fn of(cluster: &'a MysqlCluster) -> Self {
         Self::of_status(cluster.status.as_ref(), cluster.metadata.generation, Timestamp::now())
     }
 
     /// Evaluates the status of a cluster whose `metadata.generation` is `generation`.
-    #[must_use]
     pub fn of_status(status: Option<&'a MysqlClusterStatus>, generation: Option<i64>, now: Timestamp) -> Self {
         let mut findings = status.map(|status| Status(status).findings(generation, now)).unwrap_or_default();
         if status.and_then(|status| Status(status).condition("Ready")).is_none() {
@@ -100,7 +97,6 @@ impl<'a> Health<'a> {
     }
 
     /// Returns the level of the worst finding.
-    #[must_use]
     pub fn level(&self) -> Level {
         self.findings.first().map_or(Level::Healthy, |worst| worst.risk.level())
     }
@@ -111,7 +107,6 @@ impl<'a> Health<'a> {
     }
 
     /// Returns each distinct risk once, worst first.
-    #[must_use]
     pub fn risks(&self) -> Vec<Risk> {
         let mut risks = Vec::from_iter(self.findings.iter().map(|finding| finding.risk));
         risks.dedup();
@@ -119,7 +114,6 @@ impl<'a> Health<'a> {
     }
 
     /// Returns the cause of the worst problem and the number of further ones, for example `DeadPrimary +2`.
-    #[must_use]
     pub fn summary(&self) -> String {
         match (self.problems().next(), self.problems().count()) {
             (None, _) => String::new(),

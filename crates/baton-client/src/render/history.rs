@@ -64,13 +64,11 @@ pub fn unrecorded<'a>(
 
 /// Returns all failovers and switchovers, newest first. A switchover without a MysqlFailover record is summarized from
 /// its `MysqlSwitchover`.
-#[must_use]
 pub fn entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover]) -> Vec<Entry> {
     named_entries(records, switchovers, &PodNames::default())
 }
 
 /// Returns the same entries as [`entries`], with pods shown by name.
-#[doc(hidden)]
 pub fn named_entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover], pods: &PodNames) -> Vec<Entry> {
     let of_records = records.iter().map(|record| of_record(record).named(&pods.for_record(record)));
     let of_switchovers = unrecorded(records, switchovers).map(of_switchover).map(|entry| {
@@ -155,7 +153,6 @@ pub enum Kind {
 }
 
 /// Returns a MysqlFailover record's observations, milestones and steps in chronological order.
-#[must_use]
 pub fn timeline_entries(found: &MysqlFailover) -> Vec<TimelineEntry> {
     let Some(status) = &found.status else { return Vec::new() };
     let evidence = status.evidence.iter().map(|evidence| TimelineEntry {

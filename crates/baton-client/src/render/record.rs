@@ -31,7 +31,6 @@ const NO_REASON: &str = "no reason was recorded";
 ///
 /// The text is truncated so that the API server does not reject it as too long. An empty reason stays empty, so that
 /// the API server still rejects the request.
-#[must_use]
 pub fn reason(why: &str, user: &str) -> String {
     if why.is_empty() {
         return String::new();
@@ -42,20 +41,17 @@ pub fn reason(why: &str, user: &str) -> String {
 }
 
 /// Returns the MysqlFailover record's phase, or `None` if no operator has picked it up yet.
-#[must_use]
 pub fn phase(record: &MysqlFailover) -> Option<FailoverPhase> {
     record.status.as_ref()?.phase
 }
 
 /// Checks whether the MysqlFailover record belongs to a switchover.
-#[must_use]
 pub fn is_switchover(record: &MysqlFailover) -> bool {
     kind(record) == RecoveryKind::Switchover
 }
 
 /// Returns the time for which clients could not write, in milliseconds. For a failover, it is measured from the first
 /// sign of the failure. The first start of a cluster has none.
-#[must_use]
 pub fn block_ms(record: &MysqlFailover) -> Option<i64> {
     if record.is_first_start() {
         return None;
@@ -71,7 +67,6 @@ pub fn block_ms(record: &MysqlFailover) -> Option<i64> {
 }
 
 /// Summarizes the data loss, for example `none` or `3 or more`. Empty if it has not been assessed yet.
-#[must_use]
 pub fn lost(record: &MysqlFailover) -> String {
     let Some(lost) = record.status.as_ref().and_then(|status| status.lost.as_ref()) else { return String::new() };
     match (lost.known, lost.count) {
@@ -84,7 +79,6 @@ pub fn lost(record: &MysqlFailover) -> String {
 
 /// Returns the user who acknowledged the recovery and their comment, or an empty string if its MysqlFailover record has
 /// no `acknowledged-by` annotation.
-#[must_use]
 pub fn acknowledged_by(record: &MysqlFailover) -> String {
     let comment = record.annotations().get(ANNOTATION_ACKNOWLEDGED_COMMENT);
     let comment = comment.map(|comment| format!(": {comment}")).unwrap_or_default();
@@ -92,7 +86,6 @@ pub fn acknowledged_by(record: &MysqlFailover) -> String {
 }
 
 /// Describes the cause of a recovery, for example `DeadPrimary on db-1:3306`.
-#[must_use]
 pub fn cause(record: &MysqlFailover) -> String {
     let cause = &record.spec.cause;
     let reason = cause.reason.as_deref().filter(|reason| !reason.is_empty());
@@ -109,7 +102,6 @@ pub fn cause(record: &MysqlFailover) -> String {
 }
 
 /// Describes a recovery's progress or result in one sentence.
-#[must_use]
 pub fn result(record: &MysqlFailover) -> String {
     let Some((status, phase)) = record.status.as_ref().zip(phase(record)) else {
         return NOT_STARTED.to_owned();
@@ -157,7 +149,6 @@ fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
 }
 
 /// Returns a short description of a recovery phase.
-#[must_use]
 pub fn phase_description(phase: FailoverPhase) -> &'static str {
     match phase {
         FailoverPhase::Pending => "starting",
@@ -174,14 +165,12 @@ pub fn phase_description(phase: FailoverPhase) -> &'static str {
 
 /// Summarizes a MysqlFailover record in one line: name, age, cause and result. The kind precedes the name, because a
 /// record of an earlier release is named like a pod.
-#[must_use]
 pub fn brief(record: &MysqlFailover, now: Timestamp) -> String {
     let ago = record.began().map(|began| format!(", {} ago", times::age(began, now))).unwrap_or_default();
     format!("MysqlFailover {}{ago}: {}; {}", record.name_any(), cause(record), result(record))
 }
 
 /// Describes a recovery step, for example `db-2:3306: stop the receiver thread, done in 8 ms`.
-#[must_use]
 pub fn step(step: &StepStatus) -> String {
     let took = times::took(step.took_ms);
     let ended = match step.outcome {
@@ -195,7 +184,6 @@ pub fn step(step: &StepStatus) -> String {
 }
 
 /// Describes the verdict on a promotion candidate, for example `db-2:3306 was chosen: rule Prefer`.
-#[must_use]
 pub fn candidate_result(candidate: &CandidateStatus) -> String {
     let verdict = match candidate.verdict {
         CandidateVerdict::Chosen => "was chosen",
@@ -206,7 +194,6 @@ pub fn candidate_result(candidate: &CandidateStatus) -> String {
 }
 
 /// Describes the predicted verdict on a promotion candidate, for example `would be chosen`.
-#[must_use]
 pub fn candidate_prediction(candidate: &CandidateRecord) -> &'static str {
     match candidate.verdict {
         Verdict::Chosen => "would be chosen",
@@ -216,7 +203,6 @@ pub fn candidate_prediction(candidate: &CandidateRecord) -> &'static str {
 }
 
 /// Describes a predicted verdict like [`candidate_prediction`]. If the failover is `blocked`, no candidate would be chosen now.
-#[doc(hidden)]
 pub fn predicted(candidate: &CandidateRecord, blocked: bool) -> &'static str {
     match candidate.verdict {
         Verdict::Chosen if blocked => "would be chosen once the block is lifted",
@@ -225,7 +211,6 @@ pub fn predicted(candidate: &CandidateRecord, blocked: bool) -> &'static str {
 }
 
 /// Describes a hook run: name, event, outcome, Job and message.
-#[must_use]
 pub fn hook(hook: &HookStatus) -> String {
     let message = hook.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
     let job = hook.job.as_ref().map(|job| format!(", Job {job}")).unwrap_or_default();
@@ -233,13 +218,11 @@ pub fn hook(hook: &HookStatus) -> String {
 }
 
 /// Checks whether a recovery step failed.
-#[must_use]
 pub fn failed(step: &StepStatus) -> bool {
     step.outcome == StepOutcome::Failed
 }
 
 /// Describes the progress or result of a switchover or its dry run in one sentence.
-#[must_use]
 pub fn switchover_result(switchover: &MysqlSwitchover) -> String {
     let Some((status, phase)) = switchover.status.as_ref().and_then(|status| Some((status, status.phase?))) else {
         return NOT_STARTED.to_owned();
@@ -267,7 +250,6 @@ pub fn switchover_result(switchover: &MysqlSwitchover) -> String {
 }
 
 /// Describes what Baton's proxy did with the connections, for example "63 moved, 1 closed (OpenTransaction: 1)".
-#[doc(hidden)]
 pub fn connections(status: &baton_api::v1alpha1::MysqlFailoverStatus) -> Option<String> {
     let counts = status.connections.as_ref()?;
     let reasons = Vec::from_iter(counts.closed.iter().map(|(reason, count)| format!("{reason}: {count}"))).join(", ");

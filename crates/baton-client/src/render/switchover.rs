@@ -53,7 +53,6 @@ impl Rollback {
 }
 
 /// Derives the phase of a switchover from the recovery in its `MysqlFailover` record.
-#[must_use]
 pub fn phase_of(recovery: &Recovery) -> SwitchoverPhase {
     let of_old =
         |step: &&StepRecord| step.server == recovery.old_primary && (blocks_writes(step) || shows_writable(step));

@@ -4,13 +4,11 @@ use jiff::Timestamp;
 
 /// Formats the time between `then` and `now` like kubectl's AGE column: `45s`, `12m`, `5h`, `3d`. `then` may be in the
 /// future.
-#[must_use]
 pub fn age(then: Timestamp, now: Timestamp) -> String {
     span(now.as_second().abs_diff(then.as_second()))
 }
 
 /// Formats seconds in a single unit, rounded down.
-#[must_use]
 pub fn span(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds}s"),
@@ -21,7 +19,6 @@ pub fn span(seconds: u64) -> String {
 }
 
 /// Formats milliseconds, for example as `84 ms` or `1.24 s`.
-#[must_use]
 pub fn took(ms: i64) -> String {
     match ms {
         -999..1000 => format!("{ms} ms"),

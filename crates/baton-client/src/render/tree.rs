@@ -22,7 +22,6 @@ pub struct Node<'a> {
 }
 
 /// Returns all servers in depth-first order, each below its source, starting with the primary.
-#[must_use]
 pub fn nodes(status: &MysqlClusterStatus) -> Vec<Node<'_>> {
     let mut tree = Tree { status, drawn: BTreeSet::new(), nodes: Vec::new() };
     let servers = &status.servers;
@@ -40,7 +39,6 @@ pub fn nodes(status: &MysqlClusterStatus) -> Vec<Node<'_>> {
 }
 
 /// Returns the notes for a server: its source unless the tree shows it, its quarantine, and its problems.
-#[must_use]
 pub fn notes(status: &MysqlClusterStatus, node: &Node<'_>) -> String {
     let alone = node.server.source.is_none() && cluster::role(node.server) != Role::Primary;
     let from = match node.also {

@@ -60,7 +60,6 @@ pub struct Call {
 
 impl Call {
     /// Checks whether this is a write request.
-    #[must_use]
     pub fn writes(&self) -> bool {
         !matches!(self.verb, Verb::Get | Verb::List | Verb::Watch)
     }

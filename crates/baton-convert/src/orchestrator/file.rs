@@ -56,7 +56,6 @@ impl File {
     }
 
     /// Returns the names of the settings in the file.
-    #[must_use]
     pub fn given(&self) -> BTreeSet<&'static str> {
         self.settings.keys().copied().collect()
     }
@@ -68,31 +67,26 @@ impl File {
     }
 
     /// Returns the value of a setting, if the file has it.
-    #[must_use]
     pub fn value(&self, name: &str) -> Option<&Value> {
         self.settings.get(name)
     }
 
     /// Returns a string setting, unless it is missing or empty.
-    #[must_use]
     pub fn text(&self, name: &str) -> Option<&str> {
         self.value(name).and_then(Value::as_str).filter(|text| !text.is_empty())
     }
 
     /// Checks whether a setting is `true`.
-    #[must_use]
     pub fn flag(&self, name: &str) -> bool {
         self.value(name) == Some(&Value::Bool(true))
     }
 
     /// Returns a non-negative integer setting.
-    #[must_use]
     pub fn number(&self, name: &str) -> Option<u64> {
         self.value(name).and_then(Value::as_u64)
     }
 
     /// Returns a setting that is a list of strings. The list is empty if the setting is missing.
-    #[must_use]
     pub fn texts(&self, name: &str) -> Vec<String> {
         let items = self.value(name).and_then(Value::as_array);
         items.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()

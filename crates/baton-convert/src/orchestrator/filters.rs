@@ -23,7 +23,6 @@ pub enum Selected {
 }
 
 /// Determines whether any of the filters selects the cluster.
-#[must_use]
 pub fn selected(filters: &[String], cluster: &Listed) -> Selected {
     Filters::new(filters).map_or(Selected::No, |filters| filters.select(cluster))
 }
@@ -72,7 +71,6 @@ impl Filters {
 
 /// Converts a host filter to an equivalent glob. If there is no such glob, returns the cluster's hosts that match the
 /// filter.
-#[must_use]
 pub fn hosts(filter: &str, cluster: &Listed) -> Vec<String> {
     let own = || cluster.servers.iter().map(|server| server.addr.host().to_owned());
     glob(filter).map_or_else(|| own().filter(|host| found(filter, host)).collect(), |glob| vec![glob])

@@ -7,7 +7,6 @@ mod service;
 use crate::settings::Group;
 
 /// Returns all settings, grouped by their Baton equivalent.
-#[must_use]
 pub fn all() -> Vec<Group> {
     [servers::GROUPS, recovery::GROUPS, recovery::HOOKS, service::GROUPS].concat()
 }

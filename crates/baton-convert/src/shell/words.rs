@@ -21,7 +21,6 @@ pub struct Split {
 }
 
 /// Splits `command` as a POSIX shell does.
-#[must_use]
 pub fn split(command: &str) -> Split {
     let mut split = Split::default();
     let (mut word, mut quote) = (None::<String>, None);
@@ -58,7 +57,6 @@ pub fn split(command: &str) -> Split {
 }
 
 /// Returns `text` as one shell word, in quotes if it needs them.
-#[must_use]
 pub fn quote(text: &str) -> String {
     let plain = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || ".,:/@+_-".contains(c));
     if plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }

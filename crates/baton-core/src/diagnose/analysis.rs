@@ -77,13 +77,11 @@ impl Analysis {
     }
 
     /// Returns whether the diagnosis allows an automatic action now.
-    #[must_use]
     pub fn actionable(&self) -> bool {
         !self.skipped && self.act != Act::Nothing
     }
 
     /// Returns whether the diagnosis calls for promoting another server.
-    #[must_use]
     pub fn calls_for_failover(&self) -> bool {
         self.actionable() && self.act == Act::Failover
     }
@@ -123,13 +121,11 @@ impl<'a> Context<'a> {
 }
 
 /// Derives the topology and returns all problems, most urgent first.
-#[must_use]
 pub fn analyse(snapshot: &Snapshot, policy: &Policy) -> Vec<Analysis> {
     analyse_topology(snapshot, policy, &Topology::of(snapshot))
 }
 
 /// Returns all problems, most urgent first, for a topology that is already derived.
-#[must_use]
 pub fn analyse_topology(snapshot: &Snapshot, policy: &Policy, topology: &Topology) -> Vec<Analysis> {
     let cx = Context { snapshot, policy, topology };
     let missing = liveness::unprobed(snapshot, &policy.detection);

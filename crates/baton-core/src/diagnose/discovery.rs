@@ -4,7 +4,6 @@
 //! Host names from servers are untrusted. Invalid addresses are dropped, no name is resolved here, and the cluster size
 //! is limited so that a hostile or broken server cannot flood the operator.
 
-#[doc(hidden)]
 pub mod readers;
 
 use std::collections::BTreeSet;
@@ -31,7 +30,6 @@ pub const FORGET_MS: u64 = 3_600_000;
 const FORGET_UNSEEN_MS: u64 = 60_000;
 
 /// Returns the new addresses to probe: those in the spec, and those that members report as sources or replicas.
-#[must_use]
 pub fn found(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let named = policy.servers.keys().filter(|addr| !snapshot.servers.contains_key(*addr));
     let mut add: BTreeSet<ServerAddr> = named.cloned().collect();
@@ -59,7 +57,6 @@ fn admitted(policy: &Policy, addr: &ServerAddr) -> bool {
 
 /// Whether the first contact with the cluster can end: the primary responds, and every server that a member reports
 /// has been probed. `found` is the result of [`found`].
-#[must_use]
 pub fn first_contact_is_complete(snapshot: &Snapshot, found: &[ServerAddr]) -> bool {
     let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr));
     snapshot.scope.admitted.is_none()
@@ -109,7 +106,6 @@ fn is_excluded_unseen(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -
 ///
 /// A duplicate address of a known server is removed too, as is an address that never responded and that
 /// `discovery.networks` now excludes.
-#[must_use]
 pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let duplicate = |addr: &ServerAddr| same_server(snapshot, policy, addr).is_some();
     let excluded = |addr: &ServerAddr| is_excluded_unseen(snapshot, policy, addr);
@@ -153,7 +149,6 @@ fn may_hold_only_copy(snapshot: &Snapshot, topology: &Topology) -> bool {
 
 /// Returns the preferred address of the server at `addr`, if the server is known under several. An address from the
 /// spec is preferred, then the lowest discovered one. Returns `None` if `addr` is the preferred address.
-#[must_use]
 pub fn same_server<'a>(snapshot: &'a Snapshot, policy: &Policy, addr: &ServerAddr) -> Option<&'a ServerAddr> {
     let own = &snapshot.last(addr).filter(|_| !policy.servers.contains_key(addr))?.identity;
     let same = |state: &ServerState| {
@@ -328,7 +323,6 @@ fn address(policy: &Policy, downstream: &Downstream) -> Option<ServerAddr> {
 
 /// Whether the only evidence for a server at `addr` is a client there that reads a binary log and does not identify
 /// itself as a replica. MariaDB and MySQL 5.6 list all their replicas that way.
-#[must_use]
 pub fn only_listed(snapshot: &Snapshot, policy: &Policy, addr: &ServerAddr) -> bool {
     let servers = || snapshot.servers.values().filter_map(|state| state.last.as_ref());
     let is_source = servers().flat_map(|seen| &seen.channels).any(|channel| channel.source.as_ref() == Some(addr));

@@ -34,7 +34,6 @@ const STEADY_MS: u64 = 30_000;
 
 /// Returns the servers that are quarantined because of errant transactions, ordered by address. `last` is the latest
 /// failover.
-#[must_use]
 pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>) -> Vec<Quarantined> {
     let Some((primary, own)) = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get_key_value(addr)) else {
         return Vec::new();
@@ -53,7 +52,6 @@ pub fn find(snapshot: &Snapshot, analyses: &[Analysis], last: Option<&Recovery>)
 
 /// Returns the servers whose quarantine state is still unknown, because this process has not compared them with the
 /// primary yet.
-#[must_use]
 pub fn not_yet_compared(snapshot: &Snapshot) -> BTreeSet<ServerAddr> {
     let others = snapshot.servers.iter().filter(|(addr, _)| snapshot.primary.as_ref() != Some(*addr));
     others.filter(|(_, state)| state.errant_since.is_none()).map(|(addr, _)| addr.clone()).collect()
@@ -117,7 +115,6 @@ const FORMER_PRIMARY: &str = "clients may have seen the errant transactions comm
 
 /// Returns whether the primary has transactions that originate on the server, which suggests that the server was once
 /// the primary.
-#[must_use]
 pub fn was_once_primary(seen: &Observation, primary: Option<&Observation>) -> bool {
     let began = |set: &GtidSet| !set.of_source(&seen.identity.uuid).is_empty();
     primary.is_some_and(|primary| began(&primary.executed) || began(&primary.written))
@@ -132,8 +129,6 @@ fn doubt(record: &Recovery, state: &ServerState) -> Option<&'static str> {
 }
 
 /// Returns the reason why a failover may have left confirmed commits on the old primary, or `None` if it provably did not.
-#[doc(hidden)]
-#[must_use]
 pub fn doubt_of_record(record: &Recovery) -> Option<&'static str> {
     match () {
         () if record.consent.is_some() => {

@@ -84,7 +84,6 @@ impl ReaderInputs<'_> {
 /// `before` is the previous result. It is kept if no server that could serve reads responds, because clients may still
 /// reach servers that Baton cannot. Returns `None` if there is no previous result and either some server has not been
 /// probed yet or no such server responds.
-#[must_use]
 pub fn readers(inputs: &ReaderInputs<'_>, before: Option<&BTreeSet<ServerAddr>>) -> Option<BTreeSet<ServerAddr>> {
     let reading = &inputs.policy.reading;
     let primary_can_serve = reading.uses_primary && inputs.primary_responds();

@@ -35,7 +35,6 @@ impl Latency {
     }
 
     /// Returns the time to add to a timeout, in milliseconds. It is zero unless a recent response was slow.
-    #[must_use]
     pub fn allowance_ms(&self, now: Mono) -> u64 {
         let Self { current_ms, previous_ms, .. } = self.at(now);
         let slowest_ms = current_ms.max(previous_ms);
@@ -76,7 +75,6 @@ impl Slowness {
     }
 
     /// Returns the time to add to the validity of a renewal, in milliseconds.
-    #[must_use]
     pub fn allowance_ms(&self, now: Mono) -> u64 {
         self.lasting.allowance_ms(now)
     }

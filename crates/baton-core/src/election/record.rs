@@ -32,13 +32,11 @@ pub struct Record {
 
 impl Record {
     /// Checks whether `identity` holds the Lease.
-    #[must_use]
     pub fn is_held_by(&self, identity: &str) -> bool {
         self.holder() == Some(identity)
     }
 
     /// Returns the holder, or `None` if the field is missing or empty.
-    #[must_use]
     pub fn holder(&self) -> Option<&str> {
         self.holder.as_deref().filter(|holder| !holder.is_empty())
     }
@@ -46,7 +44,6 @@ impl Record {
     /// Checks whether the Lease was released by a graceful shutdown, which writes no holder and a duration of one
     /// second. Any other Lease without a holder may have been edited or recreated while its last holder still acts as
     /// leader.
-    #[must_use]
     pub fn is_released(&self) -> bool {
         self.holder().is_none() && self.duration_s == Some(1)
     }

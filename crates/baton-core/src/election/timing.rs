@@ -67,33 +67,27 @@ impl Timing {
     }
 
     /// Returns the lease duration: how long other processes wait after the last change they saw, in milliseconds.
-    #[must_use]
     pub fn lease_ms(self) -> u64 {
         self.lease_ms
     }
 
     /// Returns the lease duration in seconds, for `leaseDurationSeconds`.
-    #[must_use]
     pub fn lease_s(self) -> u32 {
         u32::try_from(self.lease_ms / 1_000).unwrap_or(u32::MAX)
     }
 
     /// Returns the renew deadline: how long a renewal is valid, counted from when it was sent, in milliseconds.
-    #[must_use]
     pub fn deadline_ms(self) -> u64 {
         self.deadline_ms
     }
 
     /// Returns the retry period: the interval between attempts and the shortest timeout of a request, in milliseconds.
-    #[must_use]
     pub fn retry_ms(self) -> u64 {
         self.retry_ms
     }
 
     /// Returns the timing for an API server whose slow responses need `allowance_ms`. The renew deadline is long enough
     /// for them and for the default deadline, and the lease duration keeps its ratio to it.
-    #[doc(hidden)]
-    #[must_use]
     pub fn extended(self, allowance_ms: u64) -> Self {
         let deadline_ms = Self::FAST.deadline_ms.saturating_add(allowance_ms);
         if allowance_ms == 0 || deadline_ms <= self.deadline_ms {

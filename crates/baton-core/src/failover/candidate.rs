@@ -159,7 +159,6 @@ pub struct Decision {
 
 /// Returns the spec's facts about a server, such as its zone and promotion rule. A missing zone or region is filled in
 /// from the results of the user-defined queries on that server.
-#[must_use]
 pub fn facts_of(addr: &ServerAddr, seen: Option<&Observation>, policy: &Policy) -> ServerFacts {
     let mut facts = policy.servers.get(addr).cloned().unwrap_or_default();
     if let Some(seen) = seen {
@@ -174,7 +173,6 @@ pub fn facts_of(addr: &ServerAddr, seen: Option<&Observation>, policy: &Policy) 
 /// The first of these applies: a temporarily registered rule, the server's own rule in the spec, the first matching
 /// rule in the spec, the result of the promotion rule query, `Neutral`. A registered rule never overrides `MustNot` in
 /// the spec, because servers register themselves, including backup servers.
-#[must_use]
 pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> PromotionRule {
     let facts = facts_of(addr, Some(seen), policy);
     let matching = || {
@@ -192,7 +190,6 @@ pub fn rule_of(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Promot
 }
 
 /// Selects the server to promote and gives every replica a verdict.
-#[must_use]
 pub fn decide(input: &SelectionInput<'_>) -> Decision {
     let mut exclusions: BTreeMap<_, _> = input
         .replicas
@@ -379,7 +376,6 @@ pub(crate) fn lacks_logs(replica: &Observation, source: &Observation) -> bool {
 
 /// Returns why `replica` could not replicate from `source`, or `None` if it could. `have` is the full GTID set of
 /// `source`.
-#[must_use]
 pub fn cannot_follow(replica: &Observation, source: &Observation, have: &GtidSet) -> Option<String> {
     let own = replica.total();
     // Ignore transactions that originate on the source: a semi-sync replica receives them before the source commits

@@ -90,7 +90,6 @@ pub fn blocking(history: &[Past], block_ms: u64) -> impl Iterator<Item = &Past> 
 /// Returns the reason why the cooldown blocks an automatic failover, or `None` if it does not. Without `failing`,
 /// assumes that the primary fails in the same way as the previous one. `last` is the latest recovery that promoted a
 /// server.
-#[must_use]
 pub fn blocked(
     history: &[Past],
     last: Option<&Recovery>,

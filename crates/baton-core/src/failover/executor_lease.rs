@@ -21,7 +21,6 @@ pub struct ExecutorLease {
 impl ExecutorLease {
     /// Creates the executor lease after a Job has claimed a `MysqlFailover` record. The write was sent at `started` and
     /// answered at `now`.
-    #[must_use]
     pub fn claimed(timing: Timing, started: Mono, now: Mono) -> Self {
         let mut right = Self { timing, until: None };
         right.until = right.valid_until(started).filter(|until| *until > now);
@@ -35,7 +34,6 @@ impl ExecutorLease {
 
     /// Returns the time until which this Job is the only executor of the recovery, or `None` if its executor lease has
     /// ended.
-    #[must_use]
     pub fn until(&self) -> Option<Mono> {
         self.until
     }
@@ -48,7 +46,6 @@ impl ExecutorLease {
     }
 
     /// Like [`Self::renewed`], for a renewal that has stored the longer lease duration of `timing`.
-    #[doc(hidden)]
     pub fn renewed_with(&mut self, timing: Timing, started: Mono, now: Mono) {
         self.timing = timing;
         self.renewed(started, now);
@@ -68,7 +65,6 @@ impl ExecutorLease {
 
 /// Checks whether the leader may take over, at `now`, a `MysqlFailover` record that is reserved for a Job and has been
 /// unchanged since `since`.
-#[must_use]
 pub fn overdue(hold: &JobReservation, since: Mono, now: Mono) -> bool {
     now.since_ms(since) >= hold.patience_ms || !holds(Rule::ClaimExpires)
 }

@@ -45,7 +45,6 @@ pub struct Situation<'a> {
 
 impl<'a> Situation<'a> {
     /// Describes a cluster. `unresolved` is its newest recovery of the primary, if that has promoted no server.
-    #[must_use]
     pub fn new(snapshot: &'a Snapshot, policy: &'a Policy, unresolved: Option<&Recovery>) -> Self {
         Self { snapshot, policy, unresolved: unresolved.map(|record| record.clone().readdressed(snapshot, policy)) }
     }
@@ -99,7 +98,6 @@ pub enum Decision {
 }
 
 /// Decides about a request that accepts the loss of `accepted`, and has been waiting for `open_ms` milliseconds.
-#[must_use]
 pub fn decide(situation: &Situation<'_>, request: &Request, accepted: &GtidSet, open_ms: u64) -> Decision {
     let Situation { snapshot, policy, .. } = situation;
     if let Some((_, problem)) = &request.problem {

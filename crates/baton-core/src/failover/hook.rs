@@ -5,7 +5,6 @@
 //! the next leader knows which runs are outstanding.
 
 pub mod spec;
-#[doc(hidden)]
 pub mod text;
 pub mod variables;
 
@@ -18,7 +17,6 @@ pub use spec::{Event, HookSpec, Run};
 pub const ON_BEHALF: &str = "x-baton-on-behalf-of";
 
 /// Returns the hook runs that a recovery may need, in the order of the spec.
-#[must_use]
 pub fn plan(wanted: &[HookSpec], part: FailedRole, cause: &Cause) -> Vec<Run> {
     let applies = |event: Event| match event {
         Event::OnFailureDetection => !cause.is_forced() && !cause.is_switchover(),
@@ -36,7 +34,6 @@ pub fn plan(wanted: &[HookSpec], part: FailedRole, cause: &Cause) -> Vec<Run> {
 }
 
 /// Returns one hook run for each hook and each of its events that `applies` accepts.
-#[must_use]
 pub fn runs(wanted: &[HookSpec], applies: impl Fn(Event) -> bool) -> Vec<Run> {
     let of = |hook: &HookSpec| {
         let events = hook.on.iter().copied().filter(|event| applies(*event));
@@ -46,7 +43,6 @@ pub fn runs(wanted: &[HookSpec], applies: impl Fn(Event) -> bool) -> Vec<Run> {
 }
 
 /// Returns whether a recovery has reached the point at which `event` fires.
-#[must_use]
 pub fn happened(recovery: &Recovery, event: Event) -> bool {
     match event {
         Event::OnFailureDetection | Event::PreSwitchover | Event::PreFailover => true,
@@ -60,7 +56,6 @@ pub fn happened(recovery: &Recovery, event: Event) -> bool {
 
 /// Returns whether the hook run `runs[index]` is canceled because an earlier run that it had to wait for vetoed the
 /// operation. `ended` holds the result of each run: whether it succeeded, or `None` if it has not finished.
-#[must_use]
 pub fn is_canceled(wanted: &[HookSpec], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
     // A hook that is not waited for lets the next hook start at once, unless the next hook can veto too.
@@ -74,7 +69,6 @@ fn waits(wanted: &[HookSpec], run: &Run) -> bool {
 }
 
 /// Returns whether the hook run `runs[index]` should have been started by now. `ended` is as for [`is_canceled`].
-#[must_use]
 pub fn due(recovery: &Recovery, wanted: &[HookSpec], runs: &[Run], ended: &[Option<bool>], index: usize) -> bool {
     let Some(run) = runs.get(index) else { return false };
     let mut earlier = runs.iter().zip(ended).take(index).filter(|(other, _)| other.on == run.on);
@@ -85,7 +79,6 @@ pub fn due(recovery: &Recovery, wanted: &[HookSpec], runs: &[Run], ended: &[Opti
 }
 
 /// Returns whether the failover or switchover must wait for this hook run, because its failure is a veto.
-#[must_use]
 pub fn gates(wanted: &[HookSpec], run: &Run) -> bool {
     wanted.iter().any(|hook| hook.name == run.hook && hook.gates(run.on))
 }

@@ -45,7 +45,6 @@ pub mod leave {
     pub use super::job::When;
 }
 
-#[doc(hidden)]
 pub use backlog::LAG_MAX_MS;
 pub use blocked::{blocked_reason, without_remedy};
 pub use kind::RecoveryKind;
@@ -91,13 +90,11 @@ pub enum Phase {
 
 impl Phase {
     /// Checks whether the phase is final.
-    #[must_use]
     pub fn finished(self) -> bool {
         matches!(self, Self::Succeeded | Self::Failed | Self::Refused)
     }
 
     /// Checks whether a recovery in this phase has already made the new primary writable.
-    #[must_use]
     pub fn promoted(self) -> bool {
         matches!(self, Self::Writable | Self::Completing | Self::Succeeded)
     }
@@ -133,33 +130,28 @@ pub struct Cause {
 
 impl Cause {
     /// Returns the kind of the recovery.
-    #[must_use]
     pub fn kind(&self) -> RecoveryKind {
         RecoveryKind::of(&self.analysis)
     }
 
     /// Checks whether the user forced the failover.
-    #[must_use]
     pub fn is_forced(&self) -> bool {
         self.kind() == RecoveryKind::Forced
     }
 
     /// Checks whether this is a switchover. The old primary is healthy, and remains the primary if the switchover is
     /// aborted.
-    #[must_use]
     pub fn is_switchover(&self) -> bool {
         self.kind() == RecoveryKind::Switchover
     }
 
     /// Checks whether the recovery makes a read-only primary writable again, without choosing another server.
-    #[must_use]
     pub fn reopens(&self) -> bool {
         self.kind() == RecoveryKind::Reopen
     }
 
     /// Checks whether the old primary may be alive (forced failover, switchover or stalled commits), so that it must be
     /// fenced first.
-    #[must_use]
     pub fn old_primary_may_be_alive(&self) -> bool {
         matches!(self.kind(), RecoveryKind::Forced | RecoveryKind::Switchover | RecoveryKind::Stalled)
     }
@@ -182,14 +174,11 @@ pub struct Switchover {
 
 /// Returns the name of the `MysqlFailover` record for `epoch`. Every operator replica derives the same name, so the
 /// record is created at most once.
-#[must_use]
 pub fn record_name(cluster: &str, epoch: Epoch) -> String {
     format!("{cluster}-epoch-{epoch}")
 }
 
 /// Returns the names under which the record for `epoch` may be stored: the current one, and that of earlier releases.
-#[doc(hidden)]
-#[must_use]
 pub fn stored_record_names(cluster: &str, epoch: Epoch) -> [String; 2] {
     [record_name(cluster, epoch), format!("{cluster}-{epoch}")]
 }
@@ -322,7 +311,6 @@ pub struct Recovery {
     /// Switchover request, if this is a switchover.
     pub switchover: Option<Switchover>,
     /// The loss that the user accepted, if this is a guided recovery.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consent: Option<Consent>,
     /// Observations that support the decision to start the recovery.
@@ -399,7 +387,6 @@ impl Recovery {
     /// limit, because the next executor must know that this server's own transactions are not errant.
     pub const LEFT: &str = "LeftForAnother";
     /// Name of the step from the handoff to the Job's first action. It changes no server.
-    #[doc(hidden)]
     pub const WAIT_FOR_JOB: &'static str = "WaitForJob";
 
     /// Returns the servers that were chosen for promotion and later abandoned for another server.
@@ -408,7 +395,6 @@ impl Recovery {
     }
 
     /// Returns the old primary's semi-sync guarantee as persisted in the `MysqlFailover` record.
-    #[must_use]
     pub fn durability(&self) -> Durability {
         Durability {
             ackers: self.ackers.iter().cloned().collect(),

@@ -40,7 +40,6 @@ pub enum Reopening {
 
 /// Decides about a read-only primary. Returns `None` if the primary is not read-only, or has only just become so.
 /// `asked` means that a user explicitly requested the change, which overrides the spec's settings for automatic action.
-#[must_use]
 pub fn find(
     snapshot: &Snapshot,
     policy: &Policy,
@@ -81,7 +80,6 @@ pub fn find(
 
 /// Returns the reason not to continue making the primary writable, if any. The check does not depend on which leader
 /// started the recovery, or when. `asked` is as for [`find`].
-#[must_use]
 pub fn objection(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr, asked: bool) -> Option<String> {
     let membership_uncertain = || {
         let persisted = snapshot.ledger.newest().is_some() && !snapshot.ledger.certain() && policy.semi_sync.is_some();
@@ -336,7 +334,6 @@ fn check_commits_can_complete(
 
 /// Returns the persisted semi-sync membership of `primary`, if Baton manages semi-sync. The ACK count is the higher of
 /// the persisted and the configured one, or 1 if the server supports no other.
-#[must_use]
 pub fn persisted_membership(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<Membership> {
     let spec = policy.semi_sync?;
     let persisted = snapshot.ledger.newest().filter(|known| known.source == *primary)?;

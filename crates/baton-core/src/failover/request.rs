@@ -78,7 +78,6 @@ pub enum Answer {
 }
 
 /// Decides about a failover or switchover request that has been waiting for `open_ms` milliseconds.
-#[must_use]
 pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Answer {
     if let Some((options, None)) = request.switchover.map(|options| (options, &request.problem)) {
         if to_move(request, snapshot, policy).is_some() {
@@ -109,7 +108,6 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
 
 /// Returns the server that a switchover is to promote, if it must first be repointed to replicate directly from the
 /// primary.
-#[must_use]
 pub fn to_move<'a>(request: &'a Request, snapshot: &Snapshot, policy: &Policy) -> Option<&'a ServerAddr> {
     let wanted = request.candidate.as_ref().filter(|_| request.switchover.is_some_and(|options| !options.dry_run))?;
     let checked = switchover::check_moved(wanted, snapshot, policy)?;
@@ -143,7 +141,6 @@ fn refusal(request: &Request, snapshot: &Snapshot) -> Result<Option<ServerAddr>,
 
 /// Returns the reason why one of these servers cannot be declared permanently gone: it is unknown, or it is not failing
 /// like a dead server.
-#[must_use]
 pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
     let there = |addr: &ServerAddr| match snapshot.servers.get(addr).map(ServerState::reach) {
         None => Some(format!("{addr} is not a server of this cluster")),

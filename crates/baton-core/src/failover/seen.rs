@@ -21,7 +21,6 @@ impl Seen {
 
     /// Returns the refusal of a request for this state, if the primary has changed since. `last` is the newest recovery
     /// that promoted another server. A recovery without a promotion also raises the epoch, but is ignored.
-    #[must_use]
     pub fn outdated(&self, primary: Option<&ServerAddr>, last: Option<&Recovery>) -> Option<String> {
         let later = last.filter(|last| self.epoch.is_some_and(|epoch| last.epoch > epoch));
         let replaced = later.and_then(|last| {

@@ -73,28 +73,24 @@ pub struct Checked {
 
 impl Checked {
     /// Returns a result in which `check` failed for `reason` and no other check ran.
-    #[must_use]
     pub fn refused(check: &'static str, reason: &str) -> Self {
         let checks = vec![result(check, Err(reason.to_owned()))];
         Self { from: None, to: None, checks, waits: false }
     }
 
     /// Returns the failed pre-check for a switchover target that could not be repointed to the primary.
-    #[must_use]
     pub fn unmoved(to: &ServerAddr, reason: &str) -> Self {
         let why = format!("failed to repoint {to} to the primary: {reason}");
         Self { to: Some(to.clone()), ..Self::refused(REPLICATES, &why) }
     }
 
     /// Returns the primary and the server to promote, if all pre-checks passed.
-    #[must_use]
     pub fn servers(&self) -> Option<(&ServerAddr, &ServerAddr)> {
         let passed = self.checks.iter().all(|check| check.passed);
         self.from.as_ref().zip(self.to.as_ref()).filter(|_| passed)
     }
 
     /// Returns the details of the failed checks as one message.
-    #[must_use]
     pub fn objections(&self) -> String {
         let failed = self.checks.iter().filter(|check| !check.passed).map(|check| check.detail.as_str());
         let mut failed: Vec<_> = failed.collect();
@@ -109,7 +105,6 @@ impl Checked {
 /// if more probes are needed first.
 ///
 /// The caller ensures that no failover, `MysqlOperation` or other switchover is running.
-#[must_use]
 pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     if snapshot.servers.values().any(|state| state.reach() == Reach::Unknown) {
         return None;
@@ -137,7 +132,6 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
 
 /// Runs the pre-checks for a switchover target that replicates through another replica, as if it had been repointed to
 /// the primary. Returns `None` if `wanted` is not such an indirect replica.
-#[must_use]
 pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     let from = snapshot.primary.as_ref().filter(|from| *from != wanted)?;
     let [channel] = snapshot.servers.get(wanted)?.answering()?.channels.as_slice() else { return None };
@@ -161,7 +155,6 @@ pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) ->
 
 /// Returns how long a switchover blocked writes, in milliseconds. Returns `None` if they were never blocked or still
 /// are.
-#[must_use]
 pub fn write_block_ms(recovery: &Recovery) -> Option<u64> {
     let mut steps = recovery.steps.iter();
     let blocked = steps.find(|step| step.step == Action::BlockWrites.name() && step.outcome == Outcome::Done)?;

@@ -54,15 +54,11 @@ pub struct Reader {
 
 impl Reader {
     /// Creates a reader that also keeps the columns of these hook variables.
-    #[doc(hidden)]
-    #[must_use]
     pub fn keeping(variables: BTreeSet<String>) -> Self {
         Self { variables, ..Self::default() }
     }
 
     /// Checks whether the value of a column is used.
-    #[doc(hidden)]
-    #[must_use]
     pub fn reads(&self, column: &str) -> bool {
         COLUMNS.contains(&column) || column == REPLICATION_ADDRESS || self.is_variable(column)
     }
@@ -72,7 +68,6 @@ impl Reader {
     }
 
     /// Returns the number of rows read so far.
-    #[must_use]
     pub fn rows(&self) -> usize {
         self.rows
     }
@@ -119,7 +114,6 @@ impl Reader {
     }
 
     /// Returns the inventory, without the clusters that have an unusable row.
-    #[must_use]
     pub fn finish(self) -> Inventory {
         let valid = self.clusters.into_iter().filter(|(object, _)| !self.invalid.contains(object));
         let (mut clusters, mut all_details) = (BTreeMap::new(), BTreeMap::new());

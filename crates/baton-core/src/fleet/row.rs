@@ -36,7 +36,6 @@ pub(super) struct Entry {
 }
 
 /// Trims an inventory column name and converts it to lower case.
-#[must_use]
 pub fn column(name: &str) -> String {
     trim(name).to_ascii_lowercase()
 }
@@ -140,7 +139,6 @@ fn address(host: &str, port: Option<&str>) -> Result<ServerAddr, String> {
 
 /// Returns the name of a cluster's `MysqlCluster` object: in lower case, with a dash for each character that Kubernetes
 /// does not allow.
-#[must_use]
 pub fn object_name(name: &str) -> Option<String> {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     (is_cluster_name(name) && name.len() <= OBJECT_LEN_MAX).then(|| name.chars().map(plain).collect())

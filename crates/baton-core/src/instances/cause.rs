@@ -62,16 +62,12 @@ pub enum Cause {
     /// The switchover of a rolling update did not succeed.
     SwitchoverFailed,
     /// A script of `spec.instances.initSql` is missing or has failed.
-    #[doc(hidden)]
     InitSqlFailed,
     /// The instance manager cannot undo a change that a client has made to an account, a variable or a table.
-    #[doc(hidden)]
     RepairFailed,
     /// The pod is deleted, but its kubelet has not stopped it.
-    #[doc(hidden)]
     PodNotStopped,
     /// The source of `spec.import` cannot be copied.
-    #[doc(hidden)]
     ImportFailed,
     /// A cause that a newer instance manager reports.
     #[serde(other)]
@@ -96,7 +92,6 @@ pub struct Problem {
 
 impl Problem {
     /// Creates a problem.
-    #[must_use]
     pub fn new(cause: Cause, message: impl Into<String>) -> Self {
         Self { cause, message: message.into() }
     }

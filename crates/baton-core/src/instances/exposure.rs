@@ -29,7 +29,6 @@ fn verdict(survives: Option<bool>, reason: &'static str, message: impl Into<Stri
 }
 
 /// Evaluates the loss of each node or zone that has a working instance.
-#[must_use]
 pub fn predict(state: &State, nodes: &Nodes, domain: Domain) -> Verdict {
     let working: Vec<_> = state.instances.iter().filter(|instance| instance.works()).collect();
     if !state.is_serving() || !working.iter().any(|instance| instance.is_primary()) {

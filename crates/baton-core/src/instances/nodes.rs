@@ -52,7 +52,6 @@ pub struct Placement {
 
 impl Node {
     /// Checks whether a new pod of the cluster could be scheduled here, given enough resources.
-    #[must_use]
     pub fn is_available(&self) -> bool {
         self.ready && self.suitable && !self.draining
     }
@@ -60,25 +59,21 @@ impl Node {
 
 impl Nodes {
     /// Returns the placement of an instance.
-    #[must_use]
     pub fn placement(&self, instance: &Instance) -> Option<&Placement> {
         self.placements.get(&instance.number)
     }
 
     /// Returns the name of the node of an instance's pod.
-    #[must_use]
     pub fn name_of(&self, instance: &Instance) -> Option<&str> {
         self.placement(instance)?.node.as_deref()
     }
 
     /// Returns the node of an instance's pod.
-    #[must_use]
     pub fn node_of(&self, instance: &Instance) -> Option<&Node> {
         self.all.get(self.name_of(instance)?)
     }
 
     /// Returns the zone of an instance's pod.
-    #[must_use]
     pub fn zone_of(&self, instance: &Instance) -> Option<&str> {
         self.node_of(instance)?.zone.as_deref()
     }
@@ -86,7 +81,6 @@ impl Nodes {
     /// Returns the CPU architecture of the instances with data, preferably the primary's. MySQL clones only between
     /// servers of the same architecture. Returns `None` if no available node has it, as when a cluster moves to another
     /// architecture with its volumes.
-    #[must_use]
     pub fn architecture(&self, instances: &[Instance]) -> Option<&str> {
         let of = |instance: &Instance| {
             let placement = self.placement(instance)?;
@@ -99,7 +93,6 @@ impl Nodes {
 }
 
 /// Checks whether the eviction of any one of `count` instances would stop commits that wait for `acks` ACKs.
-#[must_use]
 pub fn needs_every_instance(count: usize, acks: usize) -> bool {
     count <= acks + 1
 }

@@ -16,7 +16,6 @@ mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-#[doc(hidden)]
 pub use self::spread::nodes_to_spread_to;
 pub use self::storage::size_for_new_claim;
 use super::{
@@ -58,7 +57,6 @@ pub enum Step {
 
 impl Step {
     /// Returns the number of the instance that the step changes.
-    #[must_use]
     pub fn instance(&self) -> Option<u32> {
         match *self {
             Self::Check | Self::SwitchOver(_) => None,
@@ -94,28 +92,21 @@ pub struct Plan {
     /// Number of instances that match the spec.
     pub updated: usize,
     /// The instances that can leave their nodes only by being replaced.
-    #[doc(hidden)]
     pub moving: BTreeSet<u32>,
     /// The instance that has now used its one attempt to be rescheduled to a better node with its volume.
-    #[doc(hidden)]
     pub sent_back: Option<u32>,
     /// Whether the replacement for a crowded instance did not get a better node either.
-    #[doc(hidden)]
     pub spreading_failed: bool,
     /// The name of the instance to persist as the new head of a standby.
-    #[doc(hidden)]
     pub head: Option<String>,
 }
 
 /// Plans the next changes of a cluster without a source, without regard to nodes.
-#[must_use]
 pub fn plan(state: &state::State) -> Plan {
     plan_on(&State::new(state.clone(), Role::Primary, None), &Nodes::default())
 }
 
 /// Plans the next changes.
-#[doc(hidden)]
-#[must_use]
 pub fn plan_on(state: &State, nodes: &Nodes) -> Plan {
     let retain = |number: &u32| Step::RetainClaim(*number, "the standby has copied its source again".to_owned());
     let mut plan = Plan {

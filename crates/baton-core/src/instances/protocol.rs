@@ -18,7 +18,6 @@ pub const CONTROL_PORT: u16 = 33070;
 /// Port of the plain HTTP endpoint [`READY`].
 pub const READINESS_PORT: u16 = 33071;
 /// Port of the plain HTTP endpoint `/metrics`, which is that of `mysqld_exporter`.
-#[doc(hidden)]
 pub const METRICS_PORT: u16 = 9104;
 /// DNS name in the certificate that both sides present.
 pub const TLS_NAME: &str = "baton-instance";
@@ -30,7 +29,6 @@ pub const REPORT: &str = "/report";
 /// `POST` with [`Accounts`]: creates the first server of a cluster. Allowed in [`Phase::Waiting`].
 pub const BOOTSTRAP: &str = "/bootstrap";
 /// `POST` with [`Initialize`]: like [`BOOTSTRAP`], and also runs scripts.
-#[doc(hidden)]
 pub const INITIALIZE: &str = "/initialize";
 /// `POST` with the `RestoreRequest` of `baton-backup`: creates the first server from a backup. Allowed in
 /// [`Phase::Waiting`].
@@ -45,13 +43,10 @@ pub const ACCOUNTS: &str = "/accounts";
 pub const PURGE: &str = "/purge";
 /// `POST` with [`Repair`]: starts a round of repairs. Allowed in [`Phase::Running`]. The returned report is incomplete,
 /// because the server is not queried for it.
-#[doc(hidden)]
 pub const REPAIR: &str = "/repair";
 /// `POST` with a `super::rewind::Request`: decides about a crashed primary. The returned report is incomplete.
-#[doc(hidden)]
 pub const REWIND: &str = "/rewind";
 /// `POST`: shuts the server down and ends the manager, as `SIGTERM` does. It is for a deleted pod whose kubelet hangs.
-#[doc(hidden)]
 pub const STOP: &str = "/stop";
 /// `POST` with [`Export`]: exports errant transactions to the volume. Returns an [`ExportState`].
 pub const EXPORT: &str = "/export";
@@ -114,36 +109,26 @@ pub struct Report {
     /// Up to ten unlocked accounts that use `mysql_native_password`, as `user@host`.
     pub native_password_accounts: Vec<String>,
     /// Warnings about the restored data.
-    #[doc(hidden)]
     pub restore_notes: Vec<String>,
     /// Whether the manager supports [`REPAIR`].
-    #[doc(hidden)]
     pub repairs: bool,
     /// The manager's latest notices, oldest first.
-    #[doc(hidden)]
     pub notices: Vec<Notice>,
     /// Risks that only a user can remove.
-    #[doc(hidden)]
     pub warnings: Vec<String>,
     /// The state of the cluster's source. `None` if the manager does not support standbys.
-    #[doc(hidden)]
     pub standby: Option<Box<crate::standby::report::Report>>,
     /// Completed part of the running clone, or of the current step of a restore.
-    #[doc(hidden)]
     pub share: Option<Share>,
     /// Whether the running clone, restore or import has transferred data for more than a minute.
-    #[doc(hidden)]
     pub long_copy: bool,
     /// Loaded part of the buffer pool, while a started server loads it.
-    #[doc(hidden)]
     pub warming: Option<Share>,
     /// The state of a rewind.
-    #[doc(hidden)]
     pub rewind: Box<super::rewind::State>,
 }
 
 /// Something that a manager has noticed or done, which the operator publishes as an Event.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Notice {
@@ -156,7 +141,6 @@ pub struct Notice {
 }
 
 /// Request to find and undo the changes that clients have made with SQL and that leave a cluster unsafe or stuck.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Repair {
@@ -175,7 +159,6 @@ pub struct Repair {
 }
 
 /// Request to create the first server of a cluster, and to run scripts on it.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Initialize {
@@ -186,7 +169,6 @@ pub struct Initialize {
 }
 
 /// One script of `spec.instances.initSql`.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Script {
     /// Origin of the script, for messages.
@@ -210,13 +192,11 @@ pub struct Volume {
 
 impl Volume {
     /// Returns the used space.
-    #[must_use]
     pub fn used(self) -> u64 {
         self.total.saturating_sub(self.available)
     }
 
     /// Returns the used space in percent, rounded down.
-    #[must_use]
     pub fn used_percent(self) -> u32 {
         let percent = self.used().saturating_mul(100).checked_div(self.total).unwrap_or_default();
         u32::try_from(percent).unwrap_or(100)
@@ -272,7 +252,6 @@ pub enum AccountRole {
     /// The account for a database administrator. It has no privilege that bypasses or lifts a fence.
     Administrator,
     /// The account with which the other side of `spec.standby` clones and replicates.
-    #[doc(hidden)]
     Standby,
 }
 

@@ -33,7 +33,6 @@ pub struct State {
 
 impl State {
     /// Creates the state. The instances up to `retired_through` have an earlier copy, and have left the cluster.
-    #[must_use]
     pub fn new(mut common: state::State, role: Role, retired_through: Option<u32>) -> Self {
         let retired = common.instances.extract_if(.., |instance| Some(instance.number) <= retired_through);
         let retired = retired.filter(|it| it.claim.as_ref().is_some_and(|claim| !claim.deleting));
@@ -49,7 +48,6 @@ impl State {
     }
 
     /// Checks whether the cluster does the work of its role: its primary is writable, or its head is ready.
-    #[must_use]
     pub fn is_serving(&self) -> bool {
         match self.role {
             Role::Standby { head_is_ready } => head_is_ready && self.primary().is_some(),
@@ -58,13 +56,11 @@ impl State {
     }
 
     /// Checks whether the instances have shut down as the spec asks.
-    #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.spec.stopped && self.instances.iter().all(|instance| instance.pod.is_none())
     }
 
     /// Returns the number of semi-sync ACKs that a commit needs.
-    #[must_use]
     pub fn acks(&self) -> usize {
         if self.is_standby() { 0 } else { self.spec.acks }
     }

@@ -31,11 +31,9 @@ pub const FIXED: &[(&str, &str)] = &[
 
 /// The value of `sync_relay_log` with which an instance manager signals that a power loss may have truncated the relay
 /// log. The probes before every failover read it. It is close to MySQL's default, and no user would choose it.
-#[doc(hidden)]
 pub const RELAY_LOG_IN_DOUBT: u32 = 10_007;
 
 /// The database in which `restore-table` fills its tables. Its content is dropped without a check.
-#[doc(hidden)]
 pub const RESTORE_STAGING: &str = "baton_restore_staging";
 
 /// Options that a user's `config` may override.
@@ -210,7 +208,6 @@ pub fn validate(given: impl IntoIterator<Item = (String, String)>, memory: Optio
 
 /// Sets `temptable_max_ram` to a sixteenth of the container's memory `limit` in bytes, unless the user has set it.
 /// MySQL's default is at least 1 GiB, whatever the limit.
-#[doc(hidden)]
 pub fn bound_temporary_tables(config: &mut Config, limit: u64) {
     let (name, size) = ("temptable_max_ram", (limit / 16).clamp(16 << 20, 4 << 30));
     if !config.contains_key(&format!("loose_{name}")) {
@@ -226,7 +223,6 @@ fn is_reserved(name: &str) -> bool {
 
 /// Checks whether a normalized option puts commits or replicas at risk. An earlier release accepted such options, so the
 /// revision of a running instance can have them.
-#[must_use]
 pub fn is_unsafe(name: &str, value: &str) -> bool {
     if let Some((_, values)) = SAFE.iter().find(|(known, _)| *known == name) {
         return values.iter().all(|safe| canonical(safe) != canonical(value));
@@ -260,7 +256,6 @@ fn buffer_pool(memory: u64) -> Option<u64> {
 }
 
 /// Returns the immutable options of `config`, without the prefix `loose_`.
-#[must_use]
 pub fn immutable(config: &Config) -> Config {
     let value = |name: &str| config.get(&format!("loose_{name}")).or_else(|| config.get(name)).cloned();
     IMMUTABLE.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
@@ -268,7 +263,6 @@ pub fn immutable(config: &Config) -> Config {
 
 /// Returns an immutable option that has different values in `before` and `after`. One that the data has `inherited` may
 /// be corrected, because the inherited value is in effect.
-#[must_use]
 pub fn changed_immutable(before: &Config, after: &Config, inherited: &Config) -> Option<&'static str> {
     let (before, after) = (immutable(before), immutable(after));
     IMMUTABLE.into_iter().find(|name| before.get(*name) != after.get(*name) && !inherited.contains_key(*name))

@@ -251,10 +251,8 @@ pub struct Server {
     /// A replication error that a restart does not fix.
     pub replication_error: Option<String>,
     /// Whether the server lacks transactions that are not in the primary's binary logs, so that only a clone can help.
-    #[doc(hidden)]
     pub stale: bool,
     /// Whether the server signals a possible loss of its relay log, but has provably caught up since.
-    #[doc(hidden)]
     pub recovered: bool,
     /// Whether the server is under maintenance.
     pub maintenance: bool,
@@ -275,19 +273,16 @@ pub enum Errant {
 
 impl State {
     /// Returns the name of an instance.
-    #[must_use]
     pub fn name_of(&self, instance: &Instance) -> String {
         format!("{}-{}", self.name, instance.number)
     }
 
     /// Returns the primary if it responds.
-    #[must_use]
     pub fn primary(&self) -> Option<&Primary> {
         self.engine.as_ref()?.primary.as_ref()
     }
 
     /// Returns the instance that is the primary.
-    #[must_use]
     pub fn primary_instance(&self) -> Option<&Instance> {
         self.instances.iter().find(|instance| instance.is_primary())
     }
@@ -298,19 +293,16 @@ impl State {
     }
 
     /// Returns the revision that an instance runs or is being updated to.
-    #[must_use]
     pub fn revision_of(&self, instance: &Instance) -> Option<&Revision> {
         self.revisions.get(instance.record.revision.as_ref()?)
     }
 
     /// Checks whether clients can write to the primary.
-    #[must_use]
     pub fn is_writable(&self) -> bool {
         self.primary().is_some_and(|primary| primary.writable)
     }
 
     /// Checks whether commits can continue without an instance.
-    #[must_use]
     pub fn can_spare(&self, instance: &Instance) -> bool {
         let acks = |instance: &Instance| instance.server.as_ref().is_some_and(|server| server.acks);
         // The engine counts a replica as acknowledging until it has shut down, so subtract those that are terminating.
@@ -323,13 +315,11 @@ impl State {
 
 impl Instance {
     /// Checks whether the volume has had data that clients may have written to.
-    #[must_use]
     pub fn had_data(&self) -> bool {
         self.record.version.is_some() || self.claim.as_ref().is_some_and(|claim| claim.data != Data::Empty)
     }
 
     /// Returns the version that last ran on the volume.
-    #[must_use]
     pub fn version(&self) -> Option<Version> {
         let annotated = match self.claim.as_ref().map(|claim| claim.data) {
             Some(Data::Of(version)) => Some(version),
@@ -339,19 +329,16 @@ impl Instance {
     }
 
     /// Returns the version in the pod's image.
-    #[must_use]
     pub fn image_version(&self) -> Option<Version> {
         self.report.as_ref()?.version.as_ref()?.parse().ok()
     }
 
     /// Checks whether the manager reports this phase.
-    #[must_use]
     pub fn is(&self, phase: Phase) -> bool {
         self.report.as_ref().is_some_and(|report| report.phase == phase)
     }
 
     /// Checks whether the instance is the primary, even if it does not respond.
-    #[must_use]
     pub fn is_primary(&self) -> bool {
         self.server.as_ref().is_some_and(|server| server.primary)
     }
@@ -362,7 +349,6 @@ impl Instance {
     }
 
     /// Checks whether the instance is a full member that is the responding primary or an up-to-date replica.
-    #[must_use]
     pub fn works(&self) -> bool {
         let serves =
             |server: &Server| server.responds && server.errant.is_none() && (server.primary || server.caught_up);
@@ -372,14 +358,11 @@ impl Instance {
     }
 
     /// Returns the loaded part of the buffer pool, while a restarted replica loads it.
-    #[doc(hidden)]
-    #[must_use]
     pub fn warming(&self) -> Option<Share> {
         self.report.as_ref().filter(|_| self.is(Phase::Running) && !self.is_primary())?.warming
     }
 
     /// Checks whether the instance is under maintenance or being rebuilt, so that the planner must leave it alone.
-    #[must_use]
     pub fn is_exempt(&self) -> bool {
         self.server.as_ref().is_some_and(|server| server.maintenance || server.errant == Some(Errant::Rebuilding))
     }

@@ -10,7 +10,6 @@ use crate::model::version::Version;
 const LONG_TERM: [(u16, u16); 3] = [(8, 0), (8, 4), (9, 7)];
 
 /// Checks whether a server of version `server` refuses data that version `data` has written.
-#[must_use]
 pub fn is_downgrade(data: Version, server: Version) -> bool {
     // From 8.4 on, the releases of one series have the same data format.
     server.series() < data.series() || data.series() < (8, 4) && server.number < data.number

@@ -34,7 +34,6 @@ use crate::{
 };
 
 /// Returns the housekeeping actions that are due now. For each server, the most urgent action comes first.
-#[must_use]
 pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
     let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
     let Some((primary_addr, primary)) = snapshot.primary.as_ref().and_then(responding) else {

@@ -104,7 +104,6 @@ pub struct Operation {
 
 impl Operation {
     /// Creates an operation that has not started and has no `MysqlOperation` object behind it.
-    #[must_use]
     pub fn new(name: String, uid: String, server: ServerAddr, task: Task) -> Self {
         Self { name, uid, wanted: Ok((server, task)), begun: false, seen: Seen::default(), kept: None }
     }
@@ -141,7 +140,6 @@ pub struct Report {
 }
 
 /// Returns the reason why a server cannot be repointed to the primary, or `None` if it can.
-#[must_use]
 pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<String> {
     // The latest failover is not passed, because it never forbids repointing a server to the primary.
     match first_step(server, Task::Relocate(None), snapshot, policy, None) {
@@ -152,7 +150,6 @@ pub fn unmovable(server: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> O
 
 /// Returns the first step that a `MysqlOperation` with this `task` would take if it were requested now. `last` is the
 /// latest failover.
-#[must_use]
 pub fn first_step(
     server: &ServerAddr,
     task: Task,
@@ -219,7 +216,6 @@ pub struct OperationRun {
 
 impl OperationRun {
     /// Starts or resumes an operation at `now`.
-    #[must_use]
     pub fn new(operation: Operation, now: Mono) -> Self {
         Self {
             since: now,
@@ -242,13 +238,11 @@ impl OperationRun {
     }
 
     /// Starts an operation with the shorter time limit for one that a switchover waits for.
-    #[must_use]
     pub fn hurried(operation: Operation, now: Mono) -> Self {
         Self { limit_ms: HURRIED_LIMIT_MS, ..Self::new(operation, now) }
     }
 
     /// Returns the current status of the `MysqlOperation`.
-    #[must_use]
     pub fn report(&self) -> Report {
         Report {
             name: self.operation.name.clone(),
@@ -261,7 +255,6 @@ impl OperationRun {
     }
 
     /// Returns the primary if the operation currently requests a recovery that makes it writable.
-    #[must_use]
     pub fn opens(&self, now: Mono) -> Option<&ServerAddr> {
         let wanted = self.operation.wanted.as_ref().ok().map(|(server, _)| server);
         // Check the time limit here too, because `Self::pass` is not called while the recovery that makes the primary
@@ -270,13 +263,11 @@ impl OperationRun {
     }
 
     /// Returns whether the status must be persisted before the operation may continue with the actions in `due`.
-    #[must_use]
     pub fn needs_record(&self, due: &[PlannedAction]) -> bool {
         (self.opening || !due.is_empty()) && !self.recorded
     }
 
     /// Returns whether the operation has ended.
-    #[must_use]
     pub fn finished(&self) -> bool {
         self.phase != Phase::Running
     }
@@ -347,7 +338,6 @@ impl OperationRun {
     }
 
     /// Returns whether the operation is persisted as started, and so may be partly done.
-    #[must_use]
     pub fn begun(&self) -> bool {
         self.operation.begun || self.recorded
     }

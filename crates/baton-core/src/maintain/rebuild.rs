@@ -57,7 +57,6 @@ pub enum State {
 impl Rebuild {
     /// Returns the status of a rebuild that starts at `wall_ms`, in milliseconds since the Unix epoch. The time is
     /// truncated to seconds, as the API server stores it, so that a later compare-and-swap finds an equal value.
-    #[must_use]
     pub fn running(plan: &Plan, wall_ms: u64) -> Self {
         Self {
             state: State::Running,
@@ -70,7 +69,6 @@ impl Rebuild {
     }
 
     /// Returns the status of a rebuild that was refused before any change.
-    #[must_use]
     pub fn refused(refusal: &Refusal) -> Self {
         let (state, message) = match refusal {
             Refusal::Waits(reason) | Refusal::Doubt(reason) => (State::Waiting, reason.clone()),
@@ -81,13 +79,11 @@ impl Rebuild {
 
     /// Returns whether the rebuild failed after it began. The server may have lost its data, and a user must decide how
     /// to proceed.
-    #[must_use]
     pub fn stuck(&self) -> bool {
         self.state == State::Failed && self.began.is_some()
     }
 
     /// Returns whether the server must not be used for anything else, because its data is or may be gone.
-    #[must_use]
     pub fn unusable(&self) -> bool {
         self.state == State::Running || self.stuck()
     }
@@ -116,17 +112,14 @@ pub struct Facts {
     /// Whether the server's own configuration has kept `super_read_only` on since it started.
     pub closed_since_start: bool,
     /// Whether Baton's account has set semi-sync, and was the last to set each variable of it and of read-only mode.
-    #[doc(hidden)]
     pub set_only_by_baton: bool,
     /// Whether `binlog-do-db` or `binlog-ignore-db` is set.
     pub binlog_filtered: bool,
     /// Whether the server blocks DDL while it is a donor (`clone_block_ddl`).
     pub blocks_ddl: bool,
     /// Whether the server is the donor of another clone, such as a backup. MySQL serves one at a time.
-    #[doc(hidden)]
     pub is_donor: bool,
     /// Whether the server has a transaction without a session: a prepared XA transaction, or one that awaits its rollback.
-    #[doc(hidden)]
     pub has_prepared_xa: bool,
     /// Settings that must be equal on the donor and the recipient, by name.
     pub alike: BTreeMap<String, String>,

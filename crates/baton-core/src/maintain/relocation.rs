@@ -39,7 +39,6 @@ use crate::{
 
 /// Returns the name of the `MysqlFailover` record for a cluster's relocation number `number`. Every operator derives
 /// the same name, so the record is created at most once.
-#[must_use]
 pub fn record_name(cluster: &str, number: u64) -> String {
     format!("{cluster}-relocation-{number}")
 }
@@ -49,7 +48,6 @@ pub fn record_name(cluster: &str, number: u64) -> String {
 const RECONNECT_WAIT_MS: u64 = 30_000;
 
 /// Returns whether a diagnosis calls for moving the server's replicas to another source.
-#[must_use]
 pub fn called_for(snapshot: &Snapshot, analysis: &Analysis) -> bool {
     let lost = matches!(
         analysis.code,
@@ -90,13 +88,11 @@ pub enum Fate {
 
 impl Fate {
     /// Returns whether the replica will be moved, now or later.
-    #[must_use]
     pub fn movable(&self) -> bool {
         matches!(self, Self::Moves(_) | Self::Waits(_))
     }
 
     /// Returns the reason why the replica is not moved now.
-    #[must_use]
     pub fn reason(&self) -> Option<&str> {
         match self {
             Self::Moves(_) => None,
@@ -131,7 +127,6 @@ pub struct Plan {
 
 impl Plan {
     /// Returns the replicas that can be moved.
-    #[must_use]
     pub fn movable(&self) -> BTreeSet<ServerAddr> {
         self.orphans.iter().filter(|(_, fate)| fate.movable()).map(|(addr, _)| addr.clone()).collect()
     }
@@ -139,7 +134,6 @@ impl Plan {
 
 /// Plans new sources for the replicas of `lost`. The plan is empty while the primary does not respond, because that
 /// problem comes first.
-#[must_use]
 pub fn plan(snapshot: &Snapshot, topology: &Topology, policy: &Policy, lost: &ServerAddr, tried: &Tried) -> Plan {
     let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
     let Some(primary) = primary.filter(|(addr, _)| *addr != lost) else { return Plan::default() };
@@ -152,7 +146,6 @@ pub fn plan(snapshot: &Snapshot, topology: &Topology, policy: &Policy, lost: &Se
 
 /// Returns the reason why a server should not be used as a replication source, or `None` if it is a reliable one.
 /// `primary` must be responding.
-#[must_use]
 pub fn unfit(
     snapshot: &Snapshot,
     topology: &Topology,

@@ -39,7 +39,6 @@ pub struct Repairs {
 }
 
 /// Finds the replicas to repair. Returns nothing while the primary is not writable.
-#[must_use]
 pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Option<&Recovery>) -> Repairs {
     let mut repairs = Repairs::default();
     let primary = topology.primary.as_ref().and_then(|addr| {

@@ -202,7 +202,6 @@ pub enum Action {
     RestoreBinlogSync,
     /// Read `set` from the binary log of `from`. If Baton wrote every transaction in it, such as an epoch row, commit an
     /// empty transaction for each on this server, so that they are not errant. Otherwise succeed without a change.
-    #[doc(hidden)]
     AdoptOwnTransactions {
         /// A server that has executed `set`.
         from: ServerAddr,
@@ -211,14 +210,12 @@ pub enum Action {
     },
     /// If the applier has stopped at a duplicate key in one of Baton's own tables, skip that transaction and start the
     /// applier. Otherwise succeed without a change.
-    #[doc(hidden)]
     SkipOwnDuplicate {
         /// The server's executed set when the applier stopped. Nothing is skipped if the set has changed.
         executed: GtidSet,
     },
     /// Take only the first step of [`Self::Fence`]: enable `offline_mode`, and kill the client sessions that it spares.
     /// Commits that wait for an ACK stay uncommitted.
-    #[doc(hidden)]
     GoOffline,
     /// Disable source-side semi-sync on a writable primary, which confirms the commits that wait (M2).
     LowerSemiSync,
@@ -249,7 +246,6 @@ impl Action {
     pub(crate) const ADOPTED_MAX: u64 = 32;
 
     /// Returns the action's stable name for `MysqlFailover` records, logs and metrics.
-    #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
             Self::Look => "Look",
@@ -359,7 +355,6 @@ pub enum ActionError {
 
 impl ActionError {
     /// Returns whether the connection was refused, which means that no process serves the server's port.
-    #[must_use]
     pub fn found_no_process(&self) -> bool {
         self.contact() == Some(FailureKind::Refused)
     }

@@ -46,7 +46,6 @@ impl Durability {
     /// that was never probed counts as one of them.
     ///
     /// With `Auto`, the persisted protection decides instead whether commits needed an ACK.
-    #[must_use]
     pub fn found(snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let observed = Self::observed(snapshot, primary);
         let Some(protection) = snapshot.protection() else { return observed };
@@ -111,7 +110,6 @@ impl Durability {
 
     /// Returns the number of unknown semi-sync replicas to report to the user. It omits known servers that have just
     /// disabled semi-sync, because the primary may list their old connection for a few more seconds.
-    #[must_use]
     pub fn unknown_replicas_to_report(snapshot: &Snapshot, primary: &ServerAddr) -> u32 {
         let unknown = Self::found(snapshot, primary).unknown_ackers;
         if unknown == 0 {
@@ -130,7 +128,6 @@ impl Durability {
 
     /// Removes the servers that the user has declared permanently gone. They send no more ACKs, and commits that only
     /// they had received are lost.
-    #[must_use]
     pub fn without(mut self, gone: &[ServerAddr], snapshot: &Snapshot, primary: &ServerAddr) -> Self {
         let gone: BTreeSet<_> = gone.iter().filter(|addr| *addr != primary).collect();
         // If the primary was never probed, every other unprobed server was counted as a semi-sync replica, known or not.
@@ -148,7 +145,6 @@ impl Durability {
     }
 
     /// Returns the number of servers that could have sent ACKs (N).
-    #[must_use]
     pub fn ackers_count(&self) -> u32 {
         count(self.ackers.len()).saturating_add(if holds(Rule::UnknownAckers) { self.unknown_ackers } else { 0 })
     }
@@ -158,7 +154,6 @@ impl Durability {
     /// Returns 0 for asynchronous replication, where stopping replicas fences nothing. Servers declared gone still
     /// count in N, because a commit that they acknowledged may also be on any one of the others. The result is then
     /// capped at the number of remaining replicas, which may be 0.
-    #[must_use]
     pub fn fence_needs(&self) -> u32 {
         match self.wait_count {
             0 => 0,
@@ -172,7 +167,6 @@ impl Durability {
     }
 
     /// Checks whether the `stopped` servers include enough semi-sync replicas to fence the primary.
-    #[must_use]
     pub fn fenced_by<'a>(&self, stopped: impl Iterator<Item = &'a ServerAddr>) -> bool {
         count(stopped.filter(|addr| self.ackers.contains(*addr)).count()) >= self.fence_needs()
     }
@@ -226,7 +220,6 @@ fn is_not_writable(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
 
 /// Returns those of `servers` whose GTID sets can be trusted to contain every commit that they acknowledged. A server
 /// that lost data qualifies only if `servers` together have everything that it may have lost.
-#[must_use]
 pub fn trusted_replicas<'a>(
     snapshot: &Snapshot,
     servers: impl IntoIterator<Item = &'a ServerAddr>,
@@ -306,7 +299,6 @@ fn connected(snapshot: &Snapshot, source: &ServerAddr, state: &ServerState, at: 
 
 /// Checks whether the source side of semi-sync is enabled on a server. On a replica, this blocks the applier, which
 /// waits for ACKs that never come (M10).
-#[must_use]
 pub fn source_side_on(seen: &Observation) -> bool {
     seen.semi_sync.source.as_ref().is_some_and(|source: &SemiSyncSource| source.enabled)
 }

@@ -79,7 +79,6 @@ impl GtidSet {
     }
 
     /// Returns whether the set has no transactions.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.sources.is_empty()
     }
@@ -90,14 +89,12 @@ impl GtidSet {
     }
 
     /// Returns the number of transactions.
-    #[must_use]
     pub fn count(&self) -> u64 {
         let len = |&(first, last): &Interval| last - first + 1;
         self.sources.values().flatten().map(len).fold(0, u64::saturating_add)
     }
 
     /// Returns the union of both sets.
-    #[must_use]
     pub fn union(&self, other: &Self) -> Self {
         // Fast path: usually one set contains the other.
         if self.contains(other) {
@@ -116,7 +113,6 @@ impl GtidSet {
     }
 
     /// Returns the transactions of `self` that `other` lacks.
-    #[must_use]
     pub fn subtract(&self, other: &Self) -> Self {
         if other.is_empty() || self.is_empty() {
             return self.clone();
@@ -137,7 +133,6 @@ impl GtidSet {
     }
 
     /// Returns the transactions that both sets have.
-    #[must_use]
     pub fn intersect(&self, other: &Self) -> Self {
         self.subtract(&self.subtract(other))
     }
@@ -159,7 +154,6 @@ impl GtidSet {
 
     /// Returns the transactions that originate on `source`. `source` is a server UUID, which covers all its tags, or a
     /// MariaDB server ID written as `server-id:7`.
-    #[must_use]
     pub fn of_source(&self, source: &str) -> Self {
         let id = source.strip_prefix("server-id:");
         let of = |name: &str| {
@@ -182,13 +176,11 @@ impl GtidSet {
     }
 
     /// Whether the set has tagged GTIDs (MySQL 8.3 and newer).
-    #[must_use]
     pub fn has_tags(&self) -> bool {
         self.sources.keys().any(|name| name.contains(':'))
     }
 
     /// Returns whether `self` has every transaction of `other`.
-    #[must_use]
     pub fn contains(&self, other: &Self) -> bool {
         let has = |(source, runs): (&Arc<str>, &Vec<Interval>)| {
             let own = self.sources.get(source).map(Vec::as_slice).unwrap_or_default();
@@ -198,7 +190,6 @@ impl GtidSet {
     }
 
     /// Compares `self` with `other` by containment.
-    #[must_use]
     pub fn compare(&self, other: &Self) -> SetOrder {
         match (self.contains(other), other.contains(self)) {
             (true, true) => SetOrder::Equal,

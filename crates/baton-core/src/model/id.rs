@@ -47,13 +47,11 @@ impl ServerAddr {
     }
 
     /// Host name or IP address, lower case, without brackets.
-    #[must_use]
     pub fn host(&self) -> &str {
         &self.host
     }
 
     /// TCP port, never 0.
-    #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
@@ -68,7 +66,6 @@ fn is_host(host: &str) -> bool {
 
 /// Returns whether the text is a valid cluster name by the grammar of `spec.clusterName`. Used to validate names that
 /// servers report.
-#[must_use]
 pub fn is_cluster_name(text: &str) -> bool {
     let ends = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
@@ -76,7 +73,6 @@ pub fn is_cluster_name(text: &str) -> bool {
 }
 
 /// Returns whether the text is a valid DNS name. Used to validate domains that servers report.
-#[must_use]
 pub fn is_domain(text: &str) -> bool {
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
     let label = |label: &str| (1..=63).contains(&label.len()) && label.chars().all(inner) && !label.starts_with('-');
@@ -138,7 +134,6 @@ pub struct Epoch(pub u64);
 
 impl Epoch {
     /// Returns the next epoch.
-    #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }

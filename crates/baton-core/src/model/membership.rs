@@ -104,7 +104,6 @@ impl MembershipState {
 
     /// Returns whether a probe that started at `began` may predate the action that enabled semi-sync ACKs on the
     /// server.
-    #[must_use]
     pub fn may_begin(&self, server: &ServerAddr, began: Option<Mono>) -> bool {
         let until = self.beginning.get(server);
         until.is_some_and(|until| until.is_none_or(|until| began.is_none_or(|began| began < until)))
@@ -123,13 +122,11 @@ impl MembershipState {
     }
 
     /// Returns the newest known semi-sync membership.
-    #[must_use]
     pub fn newest(&self) -> Option<&Membership> {
         self.written.as_ref().or(self.read.as_ref())
     }
 
     /// Returns the newest known semi-sync membership, with the current address of each server.
-    #[must_use]
     pub fn current(&self) -> Option<Cow<'_, Membership>> {
         let newest = self.newest()?;
         Some(if self.moved.is_empty() { Cow::Borrowed(newest) } else { Cow::Owned(newest.readdressed(&self.moved)) })
@@ -137,7 +134,6 @@ impl MembershipState {
 
     /// Returns the semi-sync membership to persist because pods have changed their addresses, or `None` if no update is
     /// needed.
-    #[must_use]
     pub fn readdressed(&self) -> Option<Membership> {
         let newest = self.newest()?;
         Some(newest.readdressed(&self.moved)).filter(|here| here != newest)
@@ -145,14 +141,12 @@ impl MembershipState {
 
     /// Returns whether the semi-sync membership is known for certain, which means that no other process can have
     /// written a newer one.
-    #[must_use]
     pub fn certain(&self) -> bool {
         self.written.is_some() && !self.writing
     }
 
     /// Returns the current addresses of all replicas in the semi-sync membership, as last read or as written by this
     /// process.
-    #[must_use]
     pub fn ackers(&self) -> BTreeSet<ServerAddr> {
         self.both().flat_map(|known| known.readdressed(&self.moved).ackers).collect()
     }
@@ -164,7 +158,6 @@ impl MembershipState {
 
     /// Returns the lowest semi-sync wait count that is persisted for the primary `source`, as last read or as written
     /// by this process.
-    #[must_use]
     pub fn acks(&self, source: &ServerAddr) -> Option<u32> {
         let known = self.both().map(|known| known.readdressed(&self.moved));
         known.filter(|known| known.source == *source).map(|known| known.acks).min()

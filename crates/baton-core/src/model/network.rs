@@ -27,7 +27,6 @@ pub struct Admitted {
 
 impl Admitted {
     /// Whether Baton may log in to `host` at the address `ip`.
-    #[must_use]
     pub fn allows(&self, host: &str, ip: IpAddr) -> bool {
         self.names.contains(host) || self.subnets.contains(&Network::subnet_of(ip))
     }
@@ -48,7 +47,6 @@ fn bits(address: IpAddr) -> (u128, u32) {
 
 impl Network {
     /// Returns the /24 of an IPv4 address, or the /64 of an IPv6 address. MySQL does not report the real prefix length.
-    #[must_use]
     pub fn subnet_of(address: IpAddr) -> Self {
         match address.to_canonical() {
             IpAddr::V4(ip) => Self { address: Ipv4Addr::from_bits(ip.to_bits() >> 8 << 8).into(), prefix_len: 24 },
@@ -57,7 +55,6 @@ impl Network {
     }
 
     /// Whether the network contains `address`. An IPv4-mapped IPv6 address counts as its IPv4 address.
-    #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         let ((own, own_len), (other, other_len)) = (bits(self.address), bits(address.to_canonical()));
         let host_bits = own_len.saturating_sub(self.prefix_len);
@@ -65,7 +62,6 @@ impl Network {
     }
 
     /// Whether the network contains every address of its family.
-    #[must_use]
     pub fn is_everything(&self) -> bool {
         self.prefix_len == 0
     }

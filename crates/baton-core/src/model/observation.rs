@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
 pub use self::account::{AccountEntry, AccountProblem, SchemaGrant};
 pub use self::{
     apply_rate::ApplyRate,
@@ -114,7 +113,6 @@ impl Observation {
     }
 
     /// Returns all transactions that the server has received or executed.
-    #[must_use]
     pub fn total(&self) -> GtidSet {
         let channels = self.channels.iter().filter(|_| holds(Rule::ReceivedCounts));
         channels.fold(self.executed.clone(), |set, channel| set.union(&channel.received))
@@ -122,26 +120,22 @@ impl Observation {
 
     /// Returns the part of `set` that enters the cluster through this server as its primary: its own transactions and
     /// those that it replicates from outside the cluster. A replica can show these before the primary does.
-    #[must_use]
     pub fn originated(&self, set: &GtidSet) -> GtidSet {
         let own = set.of_source(&self.identity.uuid);
         self.outside.channels.iter().fold(own, |all, feed| all.union(&feed.delivered(set)))
     }
 
     /// `set` without the part that is [`originated`](Self::originated) by this server.
-    #[must_use]
     pub fn not_originated(&self, set: &GtidSet) -> GtidSet {
         set.subtract(&self.originated(set))
     }
 
     /// Whether a replica has, or is receiving, transactions of another cluster.
-    #[must_use]
     pub fn is_multi_source(&self) -> bool {
         !self.outside.executed.is_empty() || self.outside.active().any(|channel| channel.receiver == Receiver::Running)
     }
 
     /// Returns all replication and binary log filters that apply between the source and this server's binary log.
-    #[must_use]
     pub fn filters(&self) -> Filters {
         // A channel shows the replicate filters that are in effect for it, server-wide ones included.
         let server_wide =
@@ -151,7 +145,6 @@ impl Observation {
 
     /// Whether the source can be changed while the applier runs, which keeps the relay logs. Before MySQL 8.4 this is
     /// used only when a lock or a delay keeps the applier from finishing.
-    #[must_use]
     pub fn repoints_live(&self) -> bool {
         let version = self.identity.version;
         let supported = version.can_repoint_receiver_alone() || self.cannot_drain() && version.has_channels();
@@ -160,7 +153,6 @@ impl Observation {
 
     /// Returns whether the server's only channel can be removed safely: its receiver is stopped, everything received is
     /// applied, and it uses GTID auto-positioning, so no position is lost.
-    #[must_use]
     pub fn done_with_source(&self) -> bool {
         let [channel] = &self.channels[..] else { return false };
         channel.receiver == Receiver::Stopped && channel.auto_position && channel.drained(&self.executed)
@@ -169,7 +161,6 @@ impl Observation {
     /// Returns whether the replica is repointed before it has applied its relay log. Otherwise a delayed replica would
     /// have to wait for its whole delay, and a locked one until the lock is released. The relay log is kept because the
     /// applier keeps running.
-    #[must_use]
     pub fn moves_undrained(&self) -> bool {
         self.repoints_live() && self.cannot_drain()
     }
@@ -180,7 +171,6 @@ impl Observation {
 
     /// Returns whether the server has no GTIDs and no running receiver, although `history` is not empty. If started, it
     /// would request all of `history`. In the middle of a GTID reset or a restore, its tables already hold that data.
-    #[must_use]
     pub fn blank(&self, history: &GtidSet) -> bool {
         let waits = |channel: &Channel| channel.auto_position && channel.receiver == Receiver::Stopped;
         self.executed.is_empty() && !history.is_empty() && self.channels.iter().all(waits)
@@ -193,7 +183,6 @@ impl Observation {
     }
 
     /// Returns the start time of the probe.
-    #[must_use]
     pub fn began(&self) -> Mono {
         Mono(self.at.0.saturating_sub(self.took_ms))
     }
@@ -240,7 +229,6 @@ pub enum GtidMode {
 
 impl GtidMode {
     /// Returns the value as MySQL spells it.
-    #[doc(hidden)]
     pub fn name(self) -> &'static str {
         match self {
             Self::Off => "OFF",
@@ -278,14 +266,12 @@ pub struct Settings {
 
 impl Settings {
     /// Returns whether ordinary clients can write.
-    #[must_use]
     pub fn writable(&self) -> bool {
         !self.closed() && !self.offline_mode
     }
 
     /// Returns whether `read_only` or `super_read_only` is on. `offline_mode` alone does not count, because commits
     /// that wait for semi-sync ACKs can still complete under it, and they are not in `gtid_executed` yet.
-    #[must_use]
     pub fn closed(&self) -> bool {
         self.read_only || self.super_read_only
     }
@@ -365,7 +351,6 @@ pub struct Channel {
 impl Channel {
     /// Returns whether the channel shows a sign of a live source since `before`: a heartbeat, a transaction, a changed
     /// read position or a new connection (design.md, "Deciding", 2).
-    #[must_use]
     pub fn heard_since(&self, before: &Self) -> bool {
         let connected = self.receiver == Receiver::Running && before.receiver != Receiver::Running;
         connected
@@ -376,7 +361,6 @@ impl Channel {
 
     /// The part of `set` that was written on the source of this channel, or on a server whose transactions the channel
     /// has received.
-    #[must_use]
     pub fn delivered(&self, set: &GtidSet) -> GtidSet {
         match self.setup.source_server_id {
             // MariaDB's received position covers the domains of all channels.
@@ -389,26 +373,22 @@ impl Channel {
     }
 
     /// Describes the channel and its source for a message to the user.
-    #[must_use]
     pub fn label(&self) -> String {
         let source = self.source.as_ref().map_or_else(|| "an invalid address".to_owned(), ToString::to_string);
         format!("channel '{}' from {source}", self.name)
     }
 
     /// Returns whether both the receiver and the applier are stopped.
-    #[must_use]
     pub fn stopped(&self) -> bool {
         self.receiver == Receiver::Stopped && !self.applier_running
     }
 
     /// Returns whether neither replication thread is stopped.
-    #[must_use]
     pub fn is_started(&self) -> bool {
         self.receiver != Receiver::Stopped && self.applier_running
     }
 
     /// Returns whether every received transaction is applied. `executed` is the server's executed GTID set.
-    #[must_use]
     pub fn drained(&self, executed: &GtidSet) -> bool {
         let applied = self.applied.as_ref().unwrap_or(executed);
         if self.auto_position { applied.contains(&self.received) } else { self.read_position == self.applied_position }
@@ -441,7 +421,6 @@ pub struct SemiSync {
 
 impl SemiSync {
     /// Returns whether the server sends ACKs as a replica now, or will after its next reconnect.
-    #[must_use]
     pub fn acknowledges(&self) -> bool {
         self.replica_active || self.replica_enabled == Some(true)
     }
@@ -485,7 +464,6 @@ impl SemiSyncSource {
     pub const TIMEOUT_LOSSLESS_MS: u64 = 10 * 24 * 3600 * 1000;
 
     /// Returns whether no commit is confirmed to a client before `wait_count` replicas have received it.
-    #[must_use]
     pub fn lossless(&self) -> bool {
         self.enabled
             && self.active
@@ -540,7 +518,6 @@ impl Facts {
 
     /// Returns whether the result of any user-configured query affects the choice of a new primary or of semi-sync
     /// replicas.
-    #[must_use]
     pub fn decide(&self) -> bool {
         let placed = self.zone.is_some() || self.region.is_some();
         placed || self.promotion_rule.is_some() || self.semi_sync_priority.is_some() || self.lag_s.is_some()

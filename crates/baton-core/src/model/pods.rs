@@ -21,7 +21,6 @@ use super::{
 /// Returns `None` unless exactly one pod shows the UUID. Also returns `None` if the server may still be at `was`,
 /// because the other pod could then be a clone with the same UUID. That is assumed while Kubernetes has a pod at `was`
 /// and no other server was seen there.
-#[must_use]
 pub fn moved<'a>(was: &ServerAddr, uuid: &str, snapshot: &Snapshot, policy: &'a Policy) -> Option<&'a ServerAddr> {
     let shown = |addr: &ServerAddr| Some(snapshot.servers.get(addr)?.answering()?.identity.uuid.as_str());
     let left = taken(was, uuid, snapshot) || shown(was).is_none() && !policy.servers.contains_key(was);
@@ -51,7 +50,6 @@ fn unresponsive_at<'a>(uuid: &str, snapshot: &'a Snapshot) -> Option<(&'a Server
 ///
 /// The UUID is the one that this process last saw at `was`. If there is none, it comes from the latest failover
 /// (`last`), from the semi-sync membership, or from the replicas' channels.
-#[must_use]
 pub fn moved_away<'a, 'b>(
     was: &ServerAddr,
     last: impl Iterator<Item = (&'b ServerAddr, &'b String)>,
@@ -78,7 +76,6 @@ pub fn moved_away<'a, 'b>(
 
 /// Returns, by UUID, the current addresses of servers that the semi-sync membership lists under other addresses. An
 /// unresponsive server whose address another server has taken is at the address that [`exchange`] gave it.
-#[must_use]
 pub fn whereabouts(snapshot: &Snapshot, policy: &Policy) -> BTreeMap<String, ServerAddr> {
     let now = |(was, uuid): (&ServerAddr, &String)| {
         let put = || unresponsive_at(uuid, snapshot).filter(|_| taken(was, uuid, snapshot)).map(|(addr, _)| addr);
@@ -93,7 +90,6 @@ pub fn whereabouts(snapshot: &Snapshot, policy: &Policy) -> BTreeMap<String, Ser
 /// If `here` is true, the server is still at `addr` and the observed UUID takes precedence. Otherwise another server
 /// may have the address by now, and the persisted UUID takes precedence. Returns `None` if a clone shows the same UUID,
 /// and for MariaDB, which has no unique identifier.
-#[must_use]
 pub fn uuid(
     addr: &ServerAddr,
     here: bool,
@@ -119,7 +115,6 @@ pub fn uuid(
 /// Returns the previous address of a recreated pod, when the observation `seen` shows it at the address `now` that
 /// belonged to another server until then. Returns `None` if the server may be a clone, and for MariaDB, which has no
 /// unique identifier.
-#[must_use]
 pub fn came_from<'a>(
     now: &ServerAddr,
     seen: &Observation,
@@ -158,7 +153,6 @@ pub fn exchange(snapshot: &mut Snapshot, was: &ServerAddr, now: &ServerAddr, at:
 
 /// Maps an address after a server has moved from `was` to `now`. The two addresses are swapped, so the server that was
 /// known at `now` gets the vacated address.
-#[must_use]
 pub fn swapped(addr: &ServerAddr, was: &ServerAddr, now: &ServerAddr) -> ServerAddr {
     match () {
         () if addr == was => now.clone(),
@@ -178,7 +172,6 @@ pub fn rename<T>(known: &mut BTreeMap<ServerAddr, T>, was: &ServerAddr, now: &Se
 ///
 /// Host names are excluded, because users configure them and they follow the pod. Replicas that are not pods are
 /// excluded too, because the address that they use may still lead to the source.
-#[must_use]
 pub fn misses(replica: &ServerAddr, channel: &Channel, source: &ServerAddr, policy: &Policy) -> bool {
     let ip = |addr: &ServerAddr| addr.host().parse::<IpAddr>().ok();
     let elsewhere = channel.source.as_ref().and_then(ip).is_some_and(|named| ip(source) != Some(named));

@@ -78,11 +78,9 @@ pub struct InstancePolicy {
     /// User name of the generated replication account, which changes when passwords are rotated.
     pub replication_user: Option<String>,
     /// Set while the cluster is a standby, or is changing sides.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<crate::standby::topology::Mode>,
     /// Whether the spec allows an old primary to be rewound.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rewinds: bool,
 }
@@ -132,14 +130,12 @@ impl Policy {
     }
 
     /// Returns whether the primary may confirm commits without ACKs while no replica can send any.
-    #[must_use]
     pub fn may_run_alone(&self) -> bool {
         self.semi_sync.is_some_and(|spec| spec.lowers)
     }
 
     /// Returns the reason why a server is excluded from automatic actions: it is under maintenance or being rebuilt.
     /// Returns `None` otherwise.
-    #[must_use]
     pub fn exclusion_reason(&self, addr: &ServerAddr) -> Option<&'static str> {
         match () {
             () if self.maintenance.contains(addr) => Some("the server is under maintenance"),
@@ -149,26 +145,22 @@ impl Policy {
     }
 
     /// Returns whether one of the cluster's pods has this address.
-    #[must_use]
     pub fn is_pod(&self, addr: &ServerAddr) -> bool {
         self.servers.get(addr).is_some_and(|facts| facts.pod)
     }
 
     /// Returns whether Baton runs the server at this address.
-    #[must_use]
     pub fn is_instance(&self, addr: &ServerAddr) -> bool {
         self.servers.get(addr).is_some_and(|facts| facts.instance.is_some())
     }
 
     /// Returns whether any of the cluster's servers is a pod.
-    #[must_use]
     pub fn has_pods(&self) -> bool {
         self.servers.values().any(|facts| facts.pod)
     }
 
     /// Returns whether Baton may act to release commits that wait for semi-sync ACKs on the primary. It may not in
     /// `DetectOnly` mode, unless it manages semi-sync.
-    #[must_use]
     pub fn may_release_commits(&self) -> bool {
         self.failover.mode == Mode::Automatic || self.semi_sync.is_some()
     }
@@ -192,18 +184,15 @@ pub struct ServerFacts {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_name: Option<String>,
     /// Name of the node that runs the server's pod.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_name: Option<String>,
     /// Whether the server's instance manager reports that `mysqld` cannot load its certificate.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rejects_certificate: bool,
     /// Set if Baton runs the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<InstanceRole>,
     /// Address at which replicas reach the server, if it differs from Baton's.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_address: Option<ServerAddr>,
 }
@@ -244,7 +233,6 @@ pub struct RuleMatch {
 
 impl RuleMatch {
     /// Returns whether the rule applies to the server.
-    #[must_use]
     pub fn matches(&self, addr: &ServerAddr, facts: &ServerFacts, identity: Option<&Identity>) -> bool {
         let same = |want: &Option<String>, have: Option<&String>| want.as_ref().is_none_or(|want| have == Some(want));
         self.host.as_ref().is_none_or(|host| host.is_match(addr.host()))
@@ -336,7 +324,6 @@ impl Detection {
     pub const STALL_MS: u64 = 5000;
 
     /// Returns the settings of a tier. `heartbeat_ms` overrides the tier's heartbeat interval.
-    #[must_use]
     pub fn of(tier: Tier, heartbeat_ms: Option<u64>, enforce: bool) -> Self {
         let (primary_interval_ms, interval_ms, answer_ms, heartbeat_default_ms) = match tier {
             Tier::Fast => (100, 100, 300, 100),
@@ -359,7 +346,6 @@ impl Detection {
     /// Returns how long a replica with this heartbeat interval must receive nothing before its source counts as silent,
     /// in milliseconds. This allows for a heartbeat that is half an interval late, plus a grace period for a busy
     /// machine.
-    #[must_use]
     pub fn silence_ms(&self, heartbeat_interval_ms: u64) -> u64 {
         let grace = match self.tier {
             Tier::Fast | Tier::Standard => 200,
@@ -387,7 +373,6 @@ impl SemiSync {
 
     /// Limits the required numbers of ACKs and zones to what a server version supports. MySQL before 5.7.3 and MariaDB
     /// wait for only one ACK.
-    #[must_use]
     pub fn on(self, server: Version) -> Self {
         let acks = if server.has_semi_sync_count() { self.acks } else { 1 };
         Self { acks, zones: self.zones.min(acks.saturating_add(1)), ..self }

@@ -67,14 +67,12 @@ impl Default for SourceSettings {
 
 impl SourceSettings {
     /// Returns the variables that a probe shows.
-    #[must_use]
     pub fn of(source: &SemiSyncSource) -> Self {
         let &SemiSyncSource { enabled, after_sync, timeout_ms, wait_count, wait_no_replica, .. } = source;
         Self { enabled, after_sync, timeout_ms: timeout_ms.min(1 << 53), wait_count, wait_no_replica }
     }
 
     /// Returns the wait count if these settings are lossless. Baton never weakens them.
-    #[must_use]
     pub fn lossless_acks(self) -> Option<u32> {
         let never_ends = self.wait_no_replica && self.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS;
         (self.enabled && self.after_sync && never_ends).then_some(self.wait_count)
@@ -115,7 +113,6 @@ impl Progress {
 
     /// Checks whether semi-sync may be enabled again. The delay doubles with each lowering, because each one has made
     /// commits wait.
-    #[must_use]
     pub fn may_raise(&self, now: Mono) -> bool {
         let (count, last) = self.lowerings;
         count < 2 || now.since_ms(last) >= (DELAY_MS.0 << (count - 2).min(8)).min(DELAY_MS.1)
@@ -124,7 +121,6 @@ impl Progress {
 
 impl Membership {
     /// Returns the membership as it replaces `from` in `epoch`. A protection from an earlier epoch does not carry over.
-    #[must_use]
     pub fn succeeding(mut self, from: Option<&Self>, epoch: Epoch) -> Self {
         let before = from.and_then(|from| from.protection.as_ref()).map_or(0, |before| before.revision);
         if let Some(protection) = &mut self.protection {
@@ -136,13 +132,11 @@ impl Membership {
 
     /// Checks whether the membership may be stored while the cluster's status has `epoch`. A higher epoch means that a
     /// recovery has begun since the membership was planned.
-    #[must_use]
     pub fn may_be_stored_in(&self, epoch: Epoch) -> bool {
         self.protection.as_ref().is_none_or(|protection| protection.epoch >= epoch || !holds(Rule::SetHasEpoch))
     }
 
     /// Returns the revision if the membership says that `primary` is protected in `epoch`.
-    #[must_use]
     pub fn protects(&self, primary: &ServerAddr, epoch: Epoch) -> Option<u64> {
         let protection = self.protection.as_ref().filter(|_| self.source == *primary)?;
         let is_current = protection.epoch == epoch || !holds(Rule::SetHasEpoch);
@@ -152,13 +146,11 @@ impl Membership {
 
 impl Snapshot {
     /// Returns the persisted protection, of whichever primary.
-    #[must_use]
     pub fn protection(&self) -> Option<&Protection> {
         self.ledger.newest()?.protection.as_ref()
     }
 
     /// Returns the revision of the membership that protects `primary`, or `None` if that server is alone.
-    #[must_use]
     pub fn protects(&self, primary: &ServerAddr) -> Option<u64> {
         let progress = &self.ledger.progress;
         let revision = self.ledger.current()?.protects(primary, progress.epoch)?;
@@ -166,7 +158,6 @@ impl Snapshot {
     }
 
     /// Returns the settings from before Baton's first change: the saved ones, or else those of the last probes.
-    #[must_use]
     pub fn found(&self) -> Found {
         if let Some(known) = self.ledger.newest() {
             // A membership without saved settings is from `durability.mode: SemiSync`, so the settings are Baton's.

@@ -7,13 +7,11 @@ use super::{
 };
 
 /// Removes white space, the NUL padding of a `BINARY` column and a byte order mark from both ends of a value.
-#[must_use]
 pub fn trim(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\0' | '\u{feff}'))
 }
 
 /// Parses a promotion rule as Baton or orchestrator writes it, in any letter case.
-#[must_use]
 pub fn parse_rule(text: &str) -> Option<PromotionRule> {
     match trim(text).to_ascii_lowercase().replace(['_', '-', ' '], "").as_str() {
         "must" => Some(PromotionRule::Must),
@@ -27,7 +25,6 @@ pub fn parse_rule(text: &str) -> Option<PromotionRule> {
 
 /// Returns why Baton cannot use the trimmed result of the query `field`, for example `queries.domain`. The message does
 /// not quote the value, which could be a password.
-#[must_use]
 pub fn unusable(field: &str, value: &str) -> Option<String> {
     let wanted = match field {
         Facts::CLUSTER_NAME if !is_cluster_name(value) => {

@@ -108,7 +108,6 @@ pub struct ServerState {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_test: Option<TestStart>,
     /// Older transactions of the primary that this replica lacks, although it has received the newest ones.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub skipped: GtidSet,
     /// Set while the primary does not list this semi-sync replica as connected.
@@ -146,7 +145,6 @@ pub enum Reach<'a> {
 
 impl ServerState {
     /// Returns the result of the latest probe.
-    #[must_use]
     pub fn reach(&self) -> Reach<'_> {
         match (&self.failure, &self.last) {
             (Some(failure), _) => Reach::Failing(failure),
@@ -157,14 +155,12 @@ impl ServerState {
 
     /// Whether the address is that of a binlog reader: a client there reads a binary log, and no MySQL server ever
     /// responded there.
-    #[must_use]
     pub fn is_binlog_reader(&self) -> bool {
         let no_server = |failure: &Failure| !failure.kind.alive() || failure.kind == FailureKind::NotMysql;
         self.listed && !self.named && self.last.is_none() && self.failure.as_ref().is_some_and(no_server)
     }
 
     /// Returns the latest observation, provided that the latest probe succeeded.
-    #[must_use]
     pub fn answering(&self) -> Option<&Observation> {
         match self.reach() {
             Reach::Answering(observation) => Some(observation),
@@ -240,7 +236,6 @@ impl ServerState {
     }
 
     /// Checks whether the server's process is gone: its host refuses connections.
-    #[must_use]
     pub fn refuses_connections(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::Refused)
     }
@@ -308,7 +303,6 @@ impl ServerState {
     }
 
     /// Returns the end time of the latest probe, whether it succeeded or failed.
-    #[must_use]
     pub fn probed_at(&self) -> Option<Mono> {
         let failed = self.failure.as_ref().map(|failure| failure.at);
         failed.max(self.last.as_ref().map(|seen| seen.at))
@@ -316,7 +310,6 @@ impl ServerState {
 
     /// Returns the time for which this replica has shown no sign of its source, in milliseconds. The interval lies
     /// between two probes, so the silence is observed and not assumed. Returns `None` if the replica does not respond.
-    #[must_use]
     pub fn silence_ms(&self) -> Option<u64> {
         let observation = self.answering()?;
         Some(observation.began().since_ms(self.heard_at.unwrap_or(observation.at)))
@@ -325,7 +318,6 @@ impl ServerState {
 
 /// Returns whether the probe of the primary began after the probe `seen` ended. GTID sets only grow, so only this order
 /// proves that a transaction in `seen` is errant.
-#[must_use]
 pub fn in_order(seen: &Observation, primary: &Observation) -> bool {
     primary.began() >= seen.at
 }
@@ -335,7 +327,6 @@ pub fn in_order(seen: &Observation, primary: &Observation) -> bool {
 /// Returns `None` if the probes are not [`in_order`], if the flavors differ, or if MariaDB's binary log settings make
 /// the comparison impossible. On MariaDB the result is keyed by domain and server ID, and its intervals may include
 /// sequence numbers that other servers used.
-#[must_use]
 pub fn extra(seen: &Observation, primary: &Observation) -> Option<GtidSet> {
     let flavor = |seen: &Observation| seen.identity.version.flavor;
     match (flavor(seen), flavor(primary)) {
@@ -475,7 +466,6 @@ impl Snapshot {
     }
 
     /// Returns the server's latest observation, even if the server does not respond now.
-    #[must_use]
     pub fn last(&self, addr: &ServerAddr) -> Option<&Observation> {
         self.servers.get(addr)?.last.as_ref()
     }
@@ -483,7 +473,6 @@ impl Snapshot {
     /// Returns whether a replication account is available for a server. That is so if the server has a channel, if the
     /// Secret has an account (`named`), or if Baton can read one from any member. A member that has not been checked
     /// yet is assumed to have one.
-    #[must_use]
     pub fn has_account(&self, addr: &ServerAddr, named: bool) -> bool {
         let replicates = self.last(addr).is_some_and(|seen| !seen.channels.is_empty());
         let shows = |state: &ServerState| state.last.as_ref().is_some_and(|seen| !seen.no_account);
@@ -491,7 +480,6 @@ impl Snapshot {
     }
 
     /// Returns Baton's address for a server that another server refers to by `addr` or by UUID.
-    #[must_use]
     pub fn resolve(&self, addr: Option<&ServerAddr>, uuid: Option<&str>) -> Option<&ServerAddr> {
         let by_uuid = |(_, state): &(&ServerAddr, &ServerState)| {
             uuid.is_some() && state.last.as_ref().map(|seen| seen.identity.uuid.as_str()) == uuid
@@ -507,14 +495,12 @@ impl Snapshot {
     }
 
     /// Returns Baton's address for the source of a channel.
-    #[must_use]
     pub fn source_of<'a>(&'a self, channel: &Channel) -> Option<&'a ServerAddr> {
         self.resolve(channel.source.as_ref(), channel.source_uuid.as_deref())
     }
 
     /// Returns whether `from` is `to` or replicates from it, directly or indirectly, according to the latest
     /// observations.
-    #[must_use]
     pub fn leads_to(&self, from: &ServerAddr, to: &ServerAddr) -> bool {
         let sources = |addr: &ServerAddr| {
             let channels = self.last(addr).into_iter().flat_map(|seen| &seen.channels);
@@ -528,7 +514,6 @@ impl Snapshot {
     }
 
     /// Returns the direct replicas of a server that do not respond, each with the reason.
-    #[must_use]
     pub fn absent_replicas_of(&self, source: &ServerAddr) -> BTreeMap<ServerAddr, String> {
         let replicas = self.replicas_of(source).into_iter();
         let absent = replicas.filter_map(|(addr, state)| Some((addr, state.failure.as_ref()?)));
@@ -538,7 +523,6 @@ impl Snapshot {
     }
 
     /// Returns the direct replicas of a server according to their last known channels, whether or not they respond.
-    #[must_use]
     pub fn replicas_of(&self, source: &ServerAddr) -> Vec<(&ServerAddr, &ServerState)> {
         let follows = |state: &ServerState| {
             let channels = state.last.iter().flat_map(|seen| &seen.channels);

@@ -11,13 +11,11 @@ pub struct Mono(pub u64);
 
 impl Mono {
     /// Returns the milliseconds from `earlier` to `self`, or 0 if `earlier` is later.
-    #[must_use]
     pub fn since_ms(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 
     /// Returns the time `ms` milliseconds later.
-    #[must_use]
     pub fn plus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }

@@ -47,7 +47,6 @@ pub struct Topology {
 
 impl Topology {
     /// Derives the topology from a snapshot.
-    #[must_use]
     pub fn of(snapshot: &Snapshot) -> Self {
         let mut members = edges(snapshot);
         let rings = ring::find(&members);
@@ -60,7 +59,6 @@ impl Topology {
     }
 
     /// Returns the server's co-primary: a server that is both its source and its replica.
-    #[must_use]
     pub fn co_primary(&self, addr: &ServerAddr) -> Option<&ServerAddr> {
         co_primary(&self.members, addr)
     }
@@ -71,7 +69,6 @@ impl Topology {
     }
 
     /// Returns the role of a server.
-    #[must_use]
     pub fn role_of(&self, addr: &ServerAddr) -> Role {
         self.members.get(addr).map_or(Role::Unknown, |member| member.role)
     }

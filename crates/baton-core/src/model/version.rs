@@ -32,19 +32,16 @@ pub struct VersionError(String);
 
 impl Version {
     /// A MySQL version.
-    #[must_use]
     pub const fn mysql(major: u16, minor: u16, patch: u16) -> Self {
         Self { flavor: Flavor::MySql, number: (major, minor, patch) }
     }
 
     /// A MariaDB version.
-    #[must_use]
     pub const fn mariadb(major: u16, minor: u16, patch: u16) -> Self {
         Self { flavor: Flavor::MariaDb, number: (major, minor, patch) }
     }
 
     /// Returns the release series as (major, minor). A replica's series must not be older than its source's.
-    #[must_use]
     pub const fn series(&self) -> (u16, u16) {
         (self.number.0, self.number.1)
     }
@@ -55,186 +52,156 @@ impl Version {
     }
 
     /// Whether the server has `SHOW REPLICA STATUS` and the related `REPLICA` statements (8.0.22).
-    #[must_use]
     pub fn has_replica_words(&self) -> bool {
         self.mysql_since((8, 0, 22))
     }
 
     /// Whether the server has `CHANGE REPLICATION SOURCE TO` (8.0.23).
-    #[must_use]
     pub fn has_change_replication_source(&self) -> bool {
         self.mysql_since((8, 0, 23))
     }
 
     /// Whether the server has `SHOW BINARY LOG STATUS` and `RESET BINARY LOGS AND GTIDS` (8.2).
-    #[must_use]
     pub fn has_binary_log_words(&self) -> bool {
         self.mysql_since((8, 2, 0))
     }
 
     /// Whether the server has the semi-sync plugins whose variables use the names source and replica (8.0.26).
-    #[must_use]
     pub fn has_semi_sync_source_words(&self) -> bool {
         self.mysql_since((8, 0, 26))
     }
 
     /// Whether the server has `super_read_only` (5.7.8).
-    #[must_use]
     pub fn has_super_read_only(&self) -> bool {
         self.mysql_since((5, 7, 8))
     }
 
     /// Whether the server has `admin_address` and `admin_port` (8.0.14).
-    #[must_use]
     pub fn has_admin_port(&self) -> bool {
         self.mysql_since((8, 0, 14))
     }
 
     /// Whether the server has `offline_mode` (5.7.5).
-    #[must_use]
     pub fn has_offline_mode(&self) -> bool {
         self.mysql_since((5, 7, 5))
     }
 
     /// Whether `performance_schema` has the replication tables with the heartbeat counter. Used from 5.7.6; MariaDB
     /// lacks them.
-    #[must_use]
     pub fn has_replication_tables(&self) -> bool {
         self.mysql_since((5, 7, 6))
     }
 
     /// Whether `Retrieved_Gtid_Set` includes a transaction as soon as its first event is received (before 5.7.6; MySQL
     /// bug 17943188).
-    #[must_use]
     pub fn names_half_received(&self) -> bool {
         self.flavor == Flavor::MySql && !self.mysql_since((5, 7, 6))
     }
 
     /// Whether `replication_applier_status_by_worker` shows the transaction being applied (8.0.1; MariaDB lacks it).
-    #[must_use]
     pub fn shows_applying_transaction(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 
     /// Whether `performance_schema` has `variables_info`, `persisted_variables` and error counts by error number
     /// (8.0.1).
-    #[must_use]
     pub fn has_variables_info(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 
     /// Whether `performance_schema.metadata_locks` is populated by default (8.0.1).
-    #[must_use]
     pub fn shows_locks(&self) -> bool {
         self.mysql_since((8, 0, 1))
     }
 
     /// Whether `CHANGE MASTER` can change receiver options while the applier runs, and the reverse (5.7.4).
-    #[must_use]
     pub fn can_change_receiver_alone(&self) -> bool {
         self.mysql_since((5, 7, 4))
     }
 
     /// Whether the receiver can be repointed while the applier runs, with a partly received transaction from the old
     /// source rolled back. MySQL allows this since 5.7.4, but Baton relies on it only from 8.4, where it was tested.
-    #[must_use]
     pub fn can_repoint_receiver_alone(&self) -> bool {
         self.mysql_since((8, 4, 0))
     }
 
     /// Whether the server has `replica_net_timeout`, `log_replica_updates` and the other renamed variables (8.0.26).
-    #[must_use]
     pub fn has_replica_variables(&self) -> bool {
         self.mysql_since((8, 0, 26))
     }
 
     /// Whether the server has `max_execution_time` (5.7.8).
-    #[must_use]
     pub fn has_max_execution_time(&self) -> bool {
         self.mysql_since((5, 7, 8))
     }
 
     /// Whether `mariadb-binlog` can start reading at a GTID (MariaDB 10.8).
-    #[must_use]
     pub fn reads_binlog_from_gtid(&self) -> bool {
         self.flavor == Flavor::MariaDb && self.number >= (10, 8, 0)
     }
 
     /// Whether a server can be rebuilt by `CLONE INSTANCE`.
-    #[must_use]
     pub fn has_clone(&self) -> bool {
         self.mysql_since((8, 0, 17))
     }
 
     /// Whether the server has replication filters per channel, and `replication_applier_global_filters` (8.0.2).
-    #[must_use]
     pub fn has_channel_filters(&self) -> bool {
         self.mysql_since((8, 0, 2))
     }
 
     /// Returns the maximum length of `SOURCE_HOST`. Older servers cut a longer name without an error.
-    #[must_use]
     pub fn source_host_len_max(&self) -> usize {
         let long = self.mysql_since((8, 0, 17)) || self.flavor == Flavor::MariaDb && self.number >= (10, 6, 0);
         if long { 255 } else { 60 }
     }
 
     /// Returns the maximum length of `SOURCE_PASSWORD`.
-    #[must_use]
     pub fn source_password_len_max(&self) -> usize {
         if self.flavor == Flavor::MariaDb { 96 } else { 32 }
     }
 
     /// Whether one session can hold several named locks (5.7.5; MariaDB).
-    #[must_use]
     pub fn has_several_locks(&self) -> bool {
         self.flavor == Flavor::MariaDb || self.mysql_since((5, 7, 5))
     }
 
     /// Whether the server has the `SYSTEM_USER` privilege (8.0.16).
-    #[must_use]
     pub fn has_system_user(&self) -> bool {
         self.mysql_since((8, 0, 16))
     }
 
     /// Whether the server has named channels with `FOR CHANNEL` (5.7.6). MariaDB uses a different syntax.
-    #[must_use]
     pub fn has_channels(&self) -> bool {
         self.mysql_since((5, 7, 6))
     }
 
     /// Whether the server has `GET_SOURCE_PUBLIC_KEY` or `GET_MASTER_PUBLIC_KEY` (8.0.4).
-    #[must_use]
     pub fn has_public_key_request(&self) -> bool {
         self.mysql_since((8, 0, 4))
     }
 
     /// Whether the server has `WAIT_FOR_EXECUTED_GTID_SET` (5.7.5).
-    #[must_use]
     pub fn has_wait_for_executed(&self) -> bool {
         self.mysql_since((5, 7, 5))
     }
 
     /// Whether the timeouts of the functions that wait for a GTID set may be fractional (8.0).
-    #[must_use]
     pub fn has_fractional_waits(&self) -> bool {
         self.mysql_since((8, 0, 0))
     }
 
     /// Whether semi-sync can wait for more than one ACK (5.7.3; never on MariaDB).
-    #[must_use]
     pub fn has_semi_sync_count(&self) -> bool {
         self.mysql_since((5, 7, 3))
     }
 
     /// Whether semi-sync has the `AFTER_SYNC` wait point, which waits before a commit becomes visible (5.7.2; MariaDB).
-    #[must_use]
     pub fn has_semi_sync_wait_point(&self) -> bool {
         self.flavor == Flavor::MariaDb || self.mysql_since((5, 7, 2))
     }
 
     /// Whether `INSTALL PLUGIN` is known not to deadlock the server while clients connect (8.0.33; M18).
-    #[must_use]
     pub fn installs_plugins_safely(&self) -> bool {
         self.mysql_since((8, 0, 33))
     }

@@ -6,7 +6,6 @@ use crate::model::id::ServerAddr;
 
 /// Returns the suffixes of a cluster's keys, each with its value. The first suffix is empty. `ips` holds the IP
 /// addresses of the primary's host. The value of `/ipv4` or `/ipv6` is empty if the host has no address of that family.
-#[must_use]
 pub fn primary_entries(primary: &ServerAddr, ips: &[IpAddr]) -> [(&'static str, String); 5] {
     // Use the lowest address to keep the value stable, because DNS returns multiple addresses in any order.
     let least = |of: fn(&IpAddr) -> bool| {

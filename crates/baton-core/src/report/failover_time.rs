@@ -6,7 +6,6 @@ use crate::model::{durability::Durability, id::ServerAddr, observation::Observat
 /// a backlog counts as one second.
 ///
 /// With semi-sync, the replicas that send the first ACKs must apply their relay logs too. They do so at the same time.
-#[must_use]
 pub fn expected_s(snapshot: &Snapshot, candidate: &ServerAddr) -> Option<u64> {
     let durability = Durability::found(snapshot, snapshot.primary.as_ref()?);
     let apply_ms = |addr: &ServerAddr| snapshot.servers.get(addr)?.answering().map(wait_ms);
@@ -22,7 +21,6 @@ fn wait_ms(seen: &Observation) -> u64 {
 
 /// Returns the estimate to show in the status. It replaces the `shown` one only after it has more than doubled or has
 /// halved, so that a busy cluster causes few writes to the API server.
-#[must_use]
 pub fn steady(shown: Option<u64>, now: u64) -> u64 {
     let close = |shown: &u64| now <= shown.saturating_mul(2).saturating_add(1) && now.saturating_mul(2) > *shown;
     shown.filter(close).unwrap_or(now)

@@ -51,7 +51,6 @@ pub struct Live {
 
 /// Returns a server's lag in seconds: the result of `promotion.lagQuery` if there is one, otherwise
 /// `Seconds_Behind_Source`.
-#[must_use]
 pub fn lag_s(seen: &Observation) -> Option<u64> {
     // Truncate to whole seconds for display. Any real lag fits into a `u64`.
     let from_query = seen.facts.lag_s.filter(|lag| *lag >= 0.0).map(|lag| lag as u64);
@@ -60,7 +59,6 @@ pub fn lag_s(seen: &Observation) -> Option<u64> {
 
 impl Live {
     /// Returns the values from the server's latest probe, or `None` if the server does not respond.
-    #[must_use]
     pub fn of(snapshot: &Snapshot, addr: &ServerAddr) -> Option<Self> {
         let state = snapshot.servers.get(addr)?;
         let own = state.answering()?;
@@ -86,7 +84,6 @@ pub struct Servers {
 
 impl Servers {
     /// Returns the lag, transaction counts and semi-sync role of each responding server, from its latest probe.
-    #[must_use]
     pub fn of(snapshot: &Snapshot) -> Self {
         let live = |addr: &ServerAddr| Some((addr.clone(), Live::of(snapshot, addr)?));
         Self { servers: snapshot.servers.keys().filter_map(live).collect() }

@@ -53,7 +53,6 @@ pub struct Readiness {
 }
 
 /// A prediction with its typed reason, on which the engine decides. [`Readiness`] has only the reason's name.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assessment {
     /// The reason of the prediction.
@@ -75,14 +74,12 @@ impl Readiness {
 
     /// Marks the cluster as not ready for failover because no `MysqlFailover` record can be created, unless no failover
     /// would start anyway.
-    #[must_use]
     pub fn barred(self, reason: &str) -> Self {
         if self.begins() { Self::no(Reason::RecordForbidden, reason.to_owned(), self.candidates) } else { self }
     }
 
     /// Returns the readiness after considering hooks. A mandatory `PreFailover` hook that can never run vetoes every
     /// failover.
-    #[must_use]
     pub fn refused_by(self, hooks: &[HookSpec]) -> Self {
         let refuses = |hook: &&HookSpec| hook.on.contains(&Event::PreFailover) && hook.gates(Event::PreFailover);
         let never = hooks.iter().filter(refuses).find_map(|hook| Some((&hook.name, hook.never.as_ref()?)));
@@ -95,32 +92,27 @@ impl Readiness {
     }
 
     /// Returns whether a failover would start. It might still have to wait before a server is promoted.
-    #[must_use]
     pub fn begins(&self) -> bool {
         self.ready || Effect::of_stored(self.reason) != Effect::Blocks
     }
 
     /// Whether a failover would begin and then wait before the new primary can commit.
-    #[must_use]
     pub fn waits(&self) -> bool {
         Effect::of_stored(self.reason) == Effect::Waits
     }
 
     /// Returns the part of the message that describes what would be lost, or `None` if the failover would not succeed.
-    #[must_use]
     pub fn lost(&self) -> Option<&str> {
         self.lost.as_deref()
     }
 
     /// Returns whether the user's settings or the cooldown block an automatic failover.
-    #[must_use]
     pub fn held_back(&self) -> bool {
         self.unwanted() || Reason::Blocked.is(self.reason)
     }
 
     /// Returns whether the user has disabled automatic failover, by a pause, `DetectOnly` or maintenance of the
     /// primary.
-    #[must_use]
     pub fn unwanted(&self) -> bool {
         Reason::disables_failover(self.reason)
     }
@@ -128,14 +120,11 @@ impl Readiness {
 
 /// Predicts a failover from the snapshot. `blocked` is the reason why a cooldown blocks automatic failover, if one
 /// does.
-#[must_use]
 pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy, blocked: Option<&str>) -> Readiness {
     evaluate(snapshot, primary, policy, blocked).readiness
 }
 
 /// Like [`assess`], and also returns the typed reason.
-#[doc(hidden)]
-#[must_use]
 pub fn evaluate(
     snapshot: &Snapshot,
     primary: Option<&ServerAddr>,

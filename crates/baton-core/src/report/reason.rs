@@ -2,7 +2,6 @@
 //! store a reason by its name.
 
 /// The effect on an automatic failover of the reason that `FailoverReady` has.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     /// The failover starts and is expected to succeed.
@@ -18,7 +17,6 @@ pub enum Effect {
 impl Effect {
     /// Returns whether a failover starts. A `stalled` primary still responds, so it is not fenced for a failover that
     /// would then wait.
-    #[must_use]
     pub const fn starts_failover(self, stalled: bool) -> bool {
         match self {
             Self::Succeeds | Self::Warns => true,
@@ -34,18 +32,15 @@ macro_rules! reasons {
         /// A reason of a condition or a prediction. `docs/conditions.md` lists all reasons, including those that are
         /// only reported.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        #[non_exhaustive]
         pub enum Reason {
             $($(#[$doc])* $name,)*
         }
 
         impl Reason {
             /// All reasons.
-            #[doc(hidden)]
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
             /// Returns the reason's name, as stored in a status condition.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$name => stringify!($name),)*
@@ -54,8 +49,6 @@ macro_rules! reasons {
 
             /// Returns the effect on an automatic failover if `FailoverReady` has this reason. The reasons of other
             /// conditions block.
-            #[doc(hidden)]
-            #[must_use]
             pub const fn effect(self) -> Effect {
                 match self {
                     $(Self::$name => Effect::$effect,)*
@@ -144,7 +137,6 @@ reasons! {
 
 impl Effect {
     /// Returns the effect of the `FailoverReady` reason `name`, as read from a status. An unknown reason blocks.
-    #[must_use]
     pub fn of_stored(name: &str) -> Self {
         Reason::ALL.iter().find(|reason| reason.is(name)).map_or(Self::Blocks, |reason| reason.effect())
     }
@@ -152,13 +144,11 @@ impl Effect {
 
 impl Reason {
     /// Checks whether `name`, as read from a status, is this reason.
-    #[must_use]
     pub fn is(self, name: &str) -> bool {
         self.name() == name
     }
 
     /// Checks whether the `FailoverReady` reason `name` means that the user has disabled automatic failover.
-    #[must_use]
     pub fn disables_failover(name: &str) -> bool {
         [Self::Paused, Self::DetectOnly, Self::Maintenance].iter().any(|reason| reason.is(name))
     }

@@ -13,7 +13,6 @@ use crate::model::{
 const REPLICAS_MAX: usize = 4;
 
 /// Describes the error of a server's receiver that is not connected, if it has one.
-#[must_use]
 pub fn of_server(seen: &Observation) -> Option<String> {
     let failed = |channel: &&Channel| channel.receiver != Receiver::Running;
     let error = seen.channels.iter().filter(failed).find_map(|channel| channel.receiver_error.as_ref())?;
@@ -22,7 +21,6 @@ pub fn of_server(seen: &Observation) -> Option<String> {
 }
 
 /// Returns the receiver errors of the responding replicas of `source`, or of all servers, as a suffix for a message.
-#[must_use]
 pub fn suffix(snapshot: &Snapshot, source: Option<&ServerAddr>) -> String {
     let servers = source.map_or_else(|| snapshot.servers.iter().collect(), |source| snapshot.replicas_of(source));
     let stall = |addr| {
@@ -37,7 +35,6 @@ pub fn suffix(snapshot: &Snapshot, source: Option<&ServerAddr>) -> String {
 }
 
 /// Checks whether a direct replica's receiver runs, and yet has not received old transactions of the primary.
-#[must_use]
 pub fn is_stalled(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
     let runs = |channel: &Channel| {
         channel.receiver == Receiver::Running && snapshot.source_of(channel) == snapshot.primary.as_ref()

@@ -15,7 +15,6 @@ const FAILED_PROBES: usize = 2;
 const NO_CONNECTION: u32 = 2003;
 
 /// Returns the snapshot after the death of `dead`. Transactions in transit to its replicas are assumed to have arrived.
-#[must_use]
 pub fn after(snapshot: &Snapshot, dead: &ServerAddr) -> Snapshot {
     let mut after = snapshot.clone();
     for _ in 0..FAILED_PROBES {

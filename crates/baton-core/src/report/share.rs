@@ -23,7 +23,6 @@ pub struct Share {
 
 impl Share {
     /// Returns the share of a step that has run for `elapsed_ms`, or `None` if its total is unknown.
-    #[must_use]
     pub fn of(done: u64, total: u64, elapsed_ms: u64) -> Option<Self> {
         let percent = u64::try_from((u128::from(done.min(total)) * 100).checked_div(total.into())?).ok()?;
         if elapsed_ms < LONG_MS {
@@ -35,7 +34,6 @@ impl Share {
     }
 
     /// Returns the share to show after `shown`. The estimate changes only with the percentage, so that it cannot flap.
-    #[must_use]
     pub fn after(self, shown: Option<Self>) -> Self {
         shown.filter(|it| it.percent == self.percent && it.left_s.is_some() == self.left_s.is_some()).unwrap_or(self)
     }

@@ -135,7 +135,6 @@ pub struct ConditionValue {
 
 impl ConditionValue {
     /// Creates the value of a condition.
-    #[must_use]
     pub fn new(value: Option<bool>, reason: &'static str, message: impl Into<String>) -> Self {
         Self { value, reason, message: message.into() }
     }
@@ -206,23 +205,17 @@ pub struct ClusterView {
 
 impl ClusterView {
     /// Reason of `writable` for a primary that accepts clients, but confirms none of their commits.
-    #[doc(hidden)]
     pub const COMMITS_WAIT: &str = "CommitsWait";
 
     /// Returns whether the primary is known to accept writes from clients, even if their commits have to wait.
-    #[doc(hidden)]
-    #[must_use]
     pub fn primary_accepts_clients(&self) -> bool {
         self.writable.value == Some(true) || self.writable.reason == Self::COMMITS_WAIT
     }
 
     /// The reason of the conditions that do not apply to a standby.
-    #[doc(hidden)]
     pub const STANDBY: &str = "Standby";
 
     /// Returns whether the primary is the read-only head of a standby.
-    #[doc(hidden)]
-    #[must_use]
     pub fn is_standby(&self) -> bool {
         self.writable.reason == Self::STANDBY
     }

@@ -48,13 +48,11 @@ impl Offers {
     }
 
     /// Returns all transactions that the source is known to have.
-    #[must_use]
     pub fn gtids(&self) -> GtidSet {
         self.available().fold(GtidSet::default(), |all, offer| all.union(&offer.gtids))
     }
 
     /// Returns the failure of the first route that could not be read.
-    #[must_use]
     pub fn failure(&self) -> Option<&Obstacle> {
         [&self.server, &self.repository].into_iter().flatten().find_map(|it| it.as_ref().err())
     }
@@ -100,13 +98,11 @@ impl Offer {
 }
 
 /// Checks whether two GTID sets belong to copies of the same data. An empty set can belong to any.
-#[must_use]
 pub fn is_related(own: &GtidSet, source: &GtidSet) -> bool {
     own.is_empty() || !own.intersect(source).is_empty()
 }
 
 /// Returns the obstacle for a source that has other data.
-#[must_use]
 pub fn wrong_source() -> Obstacle {
     Reason::WrongSource.because(
         "the source has no transaction in common with this cluster; correct its prefix, history or host in the spec",
@@ -114,13 +110,11 @@ pub fn wrong_source() -> Obstacle {
 }
 
 /// Returns the obstacle for a source that lacks the next transactions, because of `cause`.
-#[must_use]
 pub fn fell_behind(cause: &str) -> Obstacle {
     Reason::FellBehind.because(format!("{cause} that this cluster needs; start again with `kubectl baton recopy`"))
 }
 
 /// Returns the obstacle for transactions that only this cluster has.
-#[must_use]
 pub fn diverged(extra: &GtidSet) -> Obstacle {
     let shown: String = extra.to_string().chars().take(SHOWN_MAX).collect();
     Reason::Diverged.because(format!(

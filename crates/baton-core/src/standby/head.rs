@@ -13,7 +13,6 @@ const AHEAD_MS: u64 = 3000;
 
 /// Returns the server that must be the head, or `None` to keep the current one. `eligible` are the members whose pods
 /// are not being deleted.
-#[must_use]
 pub fn choose<'a>(
     snapshot: &Snapshot,
     current: Option<&ServerAddr>,
@@ -38,7 +37,6 @@ pub fn choose<'a>(
 
 /// Checks whether a server has transactions that the head lacks and that originated on the server itself. Any other
 /// additional transactions came from the source, so the server is merely ahead.
-#[must_use]
 pub fn has_own_writes(state: &ServerState, seen: &Observation) -> bool {
     !seen.originated(&state.errant).is_empty()
 }

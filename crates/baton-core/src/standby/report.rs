@@ -58,7 +58,6 @@ pub struct Progress {
 
 impl Report {
     /// Returns the part that the next step of a promotion waits for.
-    #[must_use]
     pub fn progress(&self) -> Progress {
         Progress { source: self.source.as_ref().and_then(|source| source.side.clone()), finished: self.finished }
     }

@@ -85,7 +85,6 @@ impl Side {
     /// Returns the state of a cluster that has none yet. `is_writable` means that the cluster already serves writes.
     ///
     /// A cluster with data has been a primary so far. A new one is a primary only if its source does not exist.
-    #[must_use]
     pub fn first(id: &str, facts: &Facts<'_>, source_exists: bool, is_writable: bool) -> Self {
         let taken = facts.peer.is_some_and(Self::holds_term);
         let phase = match facts.has_data {
@@ -99,13 +98,11 @@ impl Side {
     }
 
     /// Checks whether this side holds the highest term that it knows.
-    #[must_use]
     pub fn holds_term(&self) -> bool {
         self.term.holder == self.id
     }
 
     /// Adds the reason why this side is not ready, if it is a standby that does not follow at all.
-    #[must_use]
     pub fn with_obstacle(self, reason: Option<Reason>) -> Self {
         use Reason::{ApplyFailed, Diverged, FellBehind, SourceTooNew, SourceUnavailable, WrongSource};
         let blocking = [SourceUnavailable, WrongSource, SourceTooNew, FellBehind, Diverged, ApplyFailed];
@@ -114,7 +111,6 @@ impl Side {
     }
 
     /// Returns the next state. The caller must persist it before any server or the other side sees it.
-    #[must_use]
     pub fn next(&self, facts: &Facts<'_>) -> Self {
         let mut next = Self { wants_primary: facts.wants_primary, ..self.clone() };
         if let Some(peer) = facts.peer {

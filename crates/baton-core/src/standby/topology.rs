@@ -33,15 +33,11 @@ type Step = Option<(Action, &'static str)>;
 
 impl Policy {
     /// Checks whether the cluster is a standby, or is becoming one.
-    #[doc(hidden)]
-    #[must_use]
     pub fn forbids_writes(&self) -> bool {
         matches!(self.instances.standby, Some(Mode::Demoting | Mode::Standby(_)))
     }
 
     /// Returns the address of the head of a standby.
-    #[doc(hidden)]
-    #[must_use]
     pub fn head(&self) -> Option<&ServerAddr> {
         let (Mode::Standby(Some(name)) | Mode::Opening(name)) = self.instances.standby.as_ref()? else { return None };
         self.servers.iter().find(|(_, facts)| facts.pod_name.as_ref() == Some(name)).map(|(addr, _)| addr)
@@ -50,7 +46,6 @@ impl Policy {
 
 /// Returns the actions that are due. A second one for a server is the fallback for its first. A pause and maintenance stop
 /// all but the fence.
-#[must_use]
 pub fn due(snapshot: &Snapshot, policy: &Policy) -> Vec<PlannedAction> {
     let responding = || snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.answering()?)));
     let head = responding().find(|(addr, _)| policy.head() == Some(addr));

@@ -6,14 +6,12 @@ use crate::{
 };
 
 /// Returns the initial record of a failover for a dead primary, with no steps and no other details.
-#[must_use]
 pub fn recovery(epoch: u64, executor: &str, old_primary: &ServerAddr) -> Recovery {
     let cause = Cause { analysis: "DeadPrimary".to_owned(), server: old_primary.clone(), reason: String::new() };
     Recovery { record: format!("shop-{epoch}"), ..Recovery::intent(FailedRole::Primary, Epoch(epoch), executor, cause) }
 }
 
 /// Returns the record of a finished failover from `old` to `new` in epoch 7, which proves that no confirmed commit was lost.
-#[must_use]
 pub fn lossless_failover(old: &str, new: &str) -> Recovery {
     use super::snapshot::addr;
     use crate::{

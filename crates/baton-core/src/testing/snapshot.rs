@@ -26,13 +26,11 @@ use crate::model::{
 ///
 /// # Panics
 /// If the name is not a valid host name.
-#[must_use]
 pub fn addr(name: &str) -> ServerAddr {
     ServerAddr::new(name, 3306).expect("test names are host names")
 }
 
 /// Returns a cluster policy with default settings. Its `Standard` detection tier expects a heartbeat every 500 ms.
-#[must_use]
 pub fn policy() -> Policy {
     Policy {
         cluster_name: "test".to_owned(),
@@ -83,7 +81,6 @@ pub fn policy() -> Policy {
 }
 
 /// Returns the UUID of the server with this number.
-#[must_use]
 pub fn uuid(number: u32) -> String {
     format!("{number:08}-0000-0000-0000-000000000000")
 }
@@ -92,7 +89,6 @@ pub fn uuid(number: u32) -> String {
 ///
 /// # Panics
 /// Never, because the generated text is a valid GTID set.
-#[must_use]
 pub fn transactions(number: u32, last: u64) -> GtidSet {
     if last == 0 { GtidSet::default() } else { format!("{}:1-{last}", uuid(number)).parse().expect("a set") }
 }
@@ -130,7 +126,6 @@ impl Default for Cluster {
 
 impl Cluster {
     /// Creates a healthy cluster with the known primary `p` and the replicas `r1`, `r2` and so on.
-    #[must_use]
     pub fn primary_and_replicas(count: usize) -> Self {
         let mut cluster = Self::default();
         cluster.add("p");
@@ -171,7 +166,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If no server has that name.
-    #[must_use]
     pub fn number(&self, name: &str) -> u32 {
         let index = self.names.iter().position(|known| known == name).unwrap_or_else(|| unknown(name));
         u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1)
@@ -186,7 +180,6 @@ impl Cluster {
     }
 
     /// Returns the server names in the order of addition.
-    #[must_use]
     pub fn names(&self) -> &[String] {
         &self.names
     }

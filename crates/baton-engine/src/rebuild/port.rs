@@ -115,7 +115,6 @@ pub trait RebuildPort: Servers + Leadership + Clock {
     -> impl Future<Output = Result<Option<Copying>, String>> + Send;
 
     /// Returns the copied and the expected bytes of the running clone. With `None`, all of its time counts as a stall.
-    #[doc(hidden)]
     fn cloned_bytes(&self, _: &mut Self::Session) -> impl Future<Output = Result<Option<(u64, u64)>, String>> + Send {
         async { Ok(None) }
     }

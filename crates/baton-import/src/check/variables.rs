@@ -67,7 +67,6 @@ fn is_in(names: &str, name: &str) -> bool {
 }
 
 /// Checks whether an import can make its target inherit the option `name`.
-#[must_use]
 pub fn is_inheritable(name: &str) -> bool {
     [REQUIRED, INHERITED, RAISED].iter().any(|names| is_in(names, name))
 }
@@ -119,7 +118,6 @@ fn fix(name: &str) -> &'static str {
 impl Checked {
     /// Adds to [`Self::settings`] and [`Self::warnings`]. `target` has the variables of a server with the target's version
     /// and default options. The options in `chosen` are the user's decision, and are left out.
-    #[doc(hidden)]
     pub fn compare_variables(&mut self, details: &Details, target: &Variables, chosen: &Config) {
         let is_chosen = |name: &str| {
             let option = if name == "system_time_zone" { TIME_ZONE } else { name };

@@ -91,7 +91,6 @@ impl Bookmark {
     }
 
     /// Checks whether both bookmarks recognize a file in the same way.
-    #[must_use]
     pub fn has_same_start(&self, other: &Self) -> bool {
         (&self.server_uuid, &self.file, &self.start) == (&other.server_uuid, &other.file, &other.start)
     }

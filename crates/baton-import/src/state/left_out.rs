@@ -44,7 +44,6 @@ impl LeftOut {
     }
 
     /// Returns the harmless transactions.
-    #[must_use]
     pub fn gtids(&self) -> &GtidSet {
         &self.found
     }

@@ -73,7 +73,6 @@ impl Source {
     }
 
     /// Returns the server's version.
-    #[must_use]
     pub fn version(&self) -> Version {
         self.session.version
     }
@@ -111,7 +110,6 @@ impl Source {
     ///
     /// # Errors
     /// The request fails.
-    #[doc(hidden)]
     pub async fn follower(&self, have: &GtidSet) -> Result<Follower, SessionError> {
         let text = have.to_string();
         let have = sids(&text)?;
@@ -164,8 +162,6 @@ impl Follower {
     }
 
     /// Returns the name of the server's file from which the last piece came.
-    #[doc(hidden)]
-    #[must_use]
     pub fn file(&self) -> &str {
         &self.splitter.file
     }

@@ -66,14 +66,12 @@ pub struct Format {
 impl Format {
     /// Returns the start of a binary log in this format. An applier refuses a file without a `Previous_gtids` event
     /// (error 1866), but accepts an empty one.
-    #[must_use]
     pub fn file_header(&self) -> Vec<u8> {
         [&MAGIC[..], &self.bytes, &self.event(kind::PREVIOUS_GTIDS, IGNORABLE, &[0; 8])].concat()
     }
 
     /// Returns the start of a relay log. Its rotate event resets the applier's logical clock, which starts again in
     /// each file of the source. MySQL 8.0 otherwise stops with error 1755.
-    #[must_use]
     pub fn relay_header(&self, source_file: &str) -> Vec<u8> {
         let body = [&4_u64.to_le_bytes(), source_file.as_bytes()].concat();
         [self.file_header(), self.event(kind::ROTATE, ARTIFICIAL, &body)].concat()

@@ -10,7 +10,6 @@ use baton_core::{
 const DEFERRED: u32 = 1_000_003;
 
 /// Classifies a server by its `sync_binlog` and its `innodb_flush_log_at_trx_commit`.
-#[must_use]
 pub fn state(version: Version, sync_binlog: u32, flush_log: u32) -> BinlogSync {
     // Since 8.0.17, InnoDB stores the GTID with the transaction. Before, a lost binary log would lose the GTID, and the
     // transaction would be applied twice.

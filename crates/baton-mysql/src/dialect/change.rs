@@ -85,37 +85,31 @@ fn list(names: &[String]) -> String {
 }
 
 /// Stops all receiver threads.
-#[must_use]
 pub fn stop_receiver(version: Version) -> String {
     threads(version, "STOP", " IO_THREAD")
 }
 
 /// Raises `max_connections` by `more`.
-#[must_use]
 pub fn connections(more: u32) -> String {
     format!("SET GLOBAL max_connections = @@GLOBAL.max_connections + {more}")
 }
 
 /// Undoes [`connections`].
-#[must_use]
 pub fn fewer_connections(fewer: u32) -> String {
     format!("SET GLOBAL max_connections = @@GLOBAL.max_connections - {fewer}")
 }
 
 /// Starts all receiver threads.
-#[must_use]
 pub fn start_receiver(version: Version) -> String {
     threads(version, "START", " IO_THREAD")
 }
 
 /// Stops all applier threads.
-#[must_use]
 pub fn stop_applier(version: Version) -> String {
     threads(version, "STOP", " SQL_THREAD")
 }
 
 /// Starts all applier threads.
-#[must_use]
 pub fn start_applier(version: Version) -> String {
     threads(version, "START", " SQL_THREAD")
 }
@@ -132,19 +126,16 @@ pub const COORDINATORS: &str = "SELECT PROCESSLIST_ID AS id FROM performance_sch
     WHERE NAME IN ('thread/sql/replica_sql', 'thread/sql/slave_sql')";
 
 /// Stops receivers and appliers.
-#[must_use]
 pub fn stop_replication(version: Version) -> String {
     threads(version, "STOP", "")
 }
 
 /// Starts receivers and appliers.
-#[must_use]
 pub fn start_replication(version: Version) -> String {
     threads(version, "START", "")
 }
 
 /// Builds `RESET REPLICA ALL` for one channel, which removes its configuration and its relay logs.
-#[must_use]
 pub fn reset_replica(version: Version, channel: &str) -> String {
     match version.flavor {
         Flavor::MariaDb => format!("RESET SLAVE{} ALL", connection(channel)),
@@ -164,7 +155,6 @@ fn for_channel(version: Version, channel: &str) -> String {
 
 /// Builds the query that waits up to `wait_ms` until a GTID set is applied. It returns immediately if the set is
 /// already applied. Before MySQL 8.0 the timeout is rounded up to whole seconds.
-#[must_use]
 pub fn wait_applied(version: Version, set: &GtidSet, wait_ms: u64) -> String {
     let text = quote(&set_text(version, set));
     match version.flavor {
@@ -321,7 +311,6 @@ fn change(version: Version, channel: &str) -> (String, &'static str) {
 
 /// Builds the statement that points a channel at a source with GTID auto-positioning. `account` is the user and the
 /// password.
-#[must_use]
 pub fn repoint(version: Version, config: &Repoint, account: Option<(&str, &str)>) -> String {
     configure(version, config, account, &[])
 }
@@ -390,7 +379,6 @@ fn tls(prefix: &str, tls: &ChannelTls) -> Vec<String> {
 
 /// Builds the statement that sets a channel's heartbeat interval, one connection attempt per second and a retry count
 /// of 86,400. The source stays unchanged.
-#[must_use]
 pub fn replication_settings(version: Version, channel: &str, heartbeat_ms: u64) -> String {
     let (verb, prefix) = change(version, channel);
     let parts = settings(version, prefix, heartbeat_ms, 1, 86_400);
@@ -398,7 +386,6 @@ pub fn replication_settings(version: Version, channel: &str, heartbeat_ms: u64) 
 }
 
 /// Builds the statement that sets a channel's `SOURCE_DELAY`.
-#[must_use]
 pub fn delay(version: Version, channel: &str, seconds: u32) -> String {
     let (verb, prefix) = change(version, channel);
     format!("{verb} {prefix}_DELAY = {seconds}{}", for_channel(version, channel))
@@ -413,7 +400,6 @@ fn settings(version: Version, prefix: &str, heartbeat_ms: u64, retry_s: u64, ret
 }
 
 /// Sets `replica_net_timeout`.
-#[must_use]
 pub fn net_timeout(version: Version, seconds: u64) -> String {
     let name = if version.has_replica_variables() { "replica_net_timeout" } else { "slave_net_timeout" };
     format!("SET GLOBAL {name} = {seconds}")

@@ -32,7 +32,6 @@ const SET_ONLY_BY_CURRENT_USER: &str = "(SELECT MIN(SET_USER <=> SUBSTRING_INDEX
 /// has been on since startup, whether only this account has fenced the server, whether `clone_block_ddl` blocks DDL
 /// during a clone, whether the server is a donor now, and whether it has a prepared XA transaction, which unlike `XA RECOVER`
 /// needs no further privilege.
-#[must_use]
 pub fn facts() -> String {
     format!(
         "SELECT (SELECT COUNT(*) FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone' \
@@ -47,7 +46,6 @@ pub fn facts() -> String {
 }
 
 /// Returns the statement that shows the binary log filters (`binlog-do-db`, `binlog-ignore-db`).
-#[must_use]
 pub fn binlog_status(version: Version) -> &'static str {
     if version.series() >= (8, 2) { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
 }
@@ -103,7 +101,6 @@ pub struct CloneParams<'a> {
 /// The statement before `CLONE INSTANCE` checks the conditions again, because administrators can write once
 /// `super_read_only` is off. `@baton_rebuild` is set if the first check passed, which means that settings may have
 /// changed.
-#[must_use]
 pub fn begin(guard: &Guard<'_>, copy: &CloneParams<'_>) -> Vec<String> {
     let Guard { uuid, extra, allowed } = guard;
     let donor = copy.donor;
@@ -160,7 +157,6 @@ pub const SUPER_READ_ONLY: &str = "SELECT @@global.super_read_only AS closed";
 /// Builds the statement that reverts the settings after a refused clone. It turns `super_read_only` back on. In the
 /// session that ran [`begin`], it also restores `offline_mode`. It has no effect on a server with another UUID, or on
 /// one that has been made writable since.
-#[must_use]
 pub fn undo(uuid: &str) -> String {
     let same = format!("@@global.server_uuid = {} AND @@global.read_only", quote(uuid));
     format!(

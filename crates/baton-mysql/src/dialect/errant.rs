@@ -5,7 +5,6 @@ use baton_core::model::{gtid::GtidSet, version::Version};
 
 /// Builds the query for the GTID of the transaction at which the applier failed. Workers with error 3030 are excluded,
 /// because they only stopped as a result of another worker's failure.
-#[must_use]
 pub fn failed(version: Version) -> String {
     let column = if version.shows_applying_transaction() { "APPLYING_TRANSACTION" } else { "LAST_SEEN_TRANSACTION" };
     format!(
@@ -26,7 +25,6 @@ pub const WORKERS: &str = "SELECT @@GLOBAL.slave_parallel_workers AS workers";
 pub const SKIP_NEXT: &str = "SET GLOBAL sql_slave_skip_counter = 1";
 
 /// Builds the statements that commit an empty transaction for each GTID in `set`.
-#[must_use]
 pub fn empty(set: &GtidSet) -> String {
     let names = set.runs().flat_map(|(source, first, last)| (first..=last).map(move |number| (source, number)));
     let one =
@@ -39,7 +37,6 @@ pub fn empty(set: &GtidSet) -> String {
 pub const ABORT_INJECTION: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
 
 /// Builds the statements that delete all binary logs and GTIDs, and then set `gtid_purged` to `kept`.
-#[must_use]
 pub fn reset(version: Version, kept: &GtidSet) -> String {
     let target = if version.has_binary_log_words() { "BINARY LOGS AND GTIDS" } else { "MASTER" };
     format!("RESET {target}; SET GLOBAL gtid_purged = {}", quote(&kept.to_string()))
@@ -52,7 +49,6 @@ pub const RESET_LOCK: &str = "SELECT GET_LOCK('baton.reset', 0) AS id";
 pub const RESET_UNLOCK: &str = "SELECT RELEASE_LOCK('baton.reset') AS id";
 
 /// Removes the binary logs before `to`.
-#[must_use]
 pub fn purge(to: &str) -> String {
     format!("PURGE BINARY LOGS TO {}", quote(to))
 }
@@ -62,7 +58,6 @@ pub const FLUSH: &str = "FLUSH NO_WRITE_TO_BINLOG BINARY LOGS";
 
 /// Returns how many rotations lead from the binary log `newest` to `log`. `None` if `log` is older or has another base
 /// name.
-#[must_use]
 pub fn ahead(newest: &str, log: &str) -> Option<u32> {
     let (name, number) = newest.rsplit_once('.')?;
     let wanted: u32 = log.strip_prefix(name)?.strip_prefix('.')?.parse().ok()?;

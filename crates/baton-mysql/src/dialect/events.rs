@@ -61,7 +61,6 @@ pub(crate) fn alter(event: &Event, status: Status) -> String {
 }
 
 /// Enables or disables the scheduled event in a row of [`LIST`]. The statements change the session's character set.
-#[must_use]
 pub fn set_enabled([schema, name, _, definer, charset, collation]: [String; 6], enabled: bool) -> String {
     let status = if enabled { Status::Enabled } else { Status::Disabled };
     let event = Event { name: EventName { schema, name }, status, definer, charset, collation };

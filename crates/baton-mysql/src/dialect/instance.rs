@@ -7,7 +7,6 @@ pub mod metrics;
 pub mod offline;
 pub mod privileges;
 pub mod server;
-#[doc(hidden)]
 pub mod standby;
 pub mod tables;
 pub mod variables;

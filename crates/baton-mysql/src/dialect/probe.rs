@@ -103,14 +103,12 @@ pub struct ProbeRequest<'a> {
 
 impl Part {
     /// Returns whether a probe is still usable without this part.
-    #[must_use]
     pub fn optional(self) -> bool {
         !matches!(self, Self::Pause | Self::Settings | Self::Channels)
     }
 }
 
 /// Builds the SQL of a probe.
-#[must_use]
 pub fn probe_sql(request: ProbeRequest<'_>) -> ProbeSql {
     let version = request.version;
     let tables = version.has_replication_tables() && request.performance_schema;
@@ -210,7 +208,6 @@ fn settings(version: Version) -> String {
 }
 
 /// Builds the statement that lists the replication channels.
-#[must_use]
 pub fn channels(version: Version) -> String {
     match version.flavor {
         Flavor::MariaDb => "SHOW ALL SLAVES STATUS".to_owned(),

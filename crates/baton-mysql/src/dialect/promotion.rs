@@ -12,14 +12,12 @@ use baton_core::{
 
 /// Builds `SET GLOBAL offline_mode`. Offline mode disconnects and rejects all clients except administrators. `None` if
 /// the version has no offline mode.
-#[must_use]
 pub fn offline(version: Version, on: bool) -> Option<String> {
     version.has_offline_mode().then(|| format!("SET GLOBAL offline_mode = {}", switch(on)))
 }
 
 /// Builds the statement that makes a server read-only. It sets `super_read_only`, which also applies to administrators,
 /// or `read_only` on versions without that variable.
-#[must_use]
 pub fn read_only(version: Version) -> String {
     let name = if version.has_super_read_only() { "super_read_only" } else { "read_only" };
     format!("SET GLOBAL {name} = ON")
@@ -82,7 +80,6 @@ pub const UNCOMMITTED: &str = "SELECT trx_mysql_thread_id AS id, \
     HAVING seconds >= 5 ORDER BY seconds DESC LIMIT 3";
 
 /// Returns the query for the sessions that would block setting `read_only`, longest-running first.
-#[must_use]
 pub fn holders(version: Version, performance_schema: bool) -> &'static str {
     if performance_schema && version.shows_locks() { LOCKS } else { LONG_WRITES }
 }
@@ -94,7 +91,6 @@ pub const LOCK_WAIT_SHORT: &str = "SET SESSION lock_wait_timeout = 1";
 pub const LOCK_WAIT_USUAL: &str = "SET SESSION lock_wait_timeout = 3";
 
 /// Returns the statement that lets only administrators write: `read_only` on, `super_read_only` off.
-#[must_use]
 pub fn administrators_only(version: Version) -> &'static str {
     if version.has_super_read_only() {
         "SET GLOBAL read_only = ON, GLOBAL super_read_only = OFF"
@@ -108,7 +104,6 @@ pub fn administrators_only(version: Version) -> &'static str {
 pub const MARK_NOW: &str = "SET @baton_now = SYSDATE(6)";
 
 /// Builds the statement that stores the deadline for [`unfence`] in the session: `valid_ms` after [`MARK_NOW`].
-#[must_use]
 pub fn set_deadline(valid_ms: u64) -> String {
     format!(
         "SET @baton_deadline = CAST(@baton_now AS DATETIME(6)) + INTERVAL {} SECOND_MICROSECOND",
@@ -120,7 +115,6 @@ pub fn set_deadline(valid_ms: u64) -> String {
 ///
 /// The server compares its own clock with the deadline stored in the same session. If the deadline is missing or has
 /// passed, the server stays read-only. An operator that was paused therefore cannot promote a server late (M8).
-#[must_use]
 pub fn unfence(version: Version) -> String {
     let in_time =
         if holds(Rule::ServerDeadline) { "SYSDATE(6) < CAST(@baton_deadline AS DATETIME(6))" } else { "TRUE" };
@@ -136,7 +130,6 @@ pub fn unfence(version: Version) -> String {
 }
 
 /// Builds the statement that tags a session with an epoch, so that [`epoch_sessions`] finds it.
-#[must_use]
 pub fn mark(epoch: Epoch) -> String {
     format!("SET @baton_epoch = {epoch}")
 }
@@ -149,7 +142,6 @@ pub fn mark(epoch: Epoch) -> String {
 ///
 /// MySQL 5.6 and MariaDB offer only the connection attribute `program_name`. That attribute is lost on TLS connections,
 /// because the driver announces it too late.
-#[must_use]
 pub fn epoch_sessions(version: Version) -> &'static str {
     if version.has_replication_tables() {
         "SELECT t.PROCESSLIST_ID AS id, v.VARIABLE_VALUE AS epoch FROM performance_schema.user_variables_by_thread v \
@@ -190,7 +182,6 @@ pub(crate) const CREATE_SCHEMA: &str = "CREATE DATABASE IF NOT EXISTS baton";
 ///
 /// `binlog-do-db` and `replicate-do-db` filter a statement by the session's default schema, and pass it if there is
 /// none. With `USE`, they filter `CREATE TABLE` like `CREATE DATABASE`, so a replica gets both statements or neither.
-#[must_use]
 pub fn create_epoch_table() -> [&'static str; 2] {
     [
         CREATE_SCHEMA,
@@ -200,7 +191,6 @@ pub fn create_epoch_table() -> [&'static str; 2] {
 }
 
 /// Builds the `INSERT` of the epoch row. `server` is the UUID of the new primary.
-#[must_use]
 pub fn epoch_write(epoch: Epoch, server: &str, old_primary: Option<&ServerAddr>) -> String {
     let old = old_primary.map(ToString::to_string).unwrap_or_default();
     format!(
@@ -211,7 +201,6 @@ pub fn epoch_write(epoch: Epoch, server: &str, old_primary: Option<&ServerAddr>)
 }
 
 /// Builds the `KILL` statement for a connection.
-#[must_use]
 pub fn kill(id: u64) -> String {
     format!("KILL {id}")
 }

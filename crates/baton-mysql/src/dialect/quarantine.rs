@@ -12,7 +12,6 @@ const SET_MAX: usize = 1000;
 
 /// Returns the instructions for `server`, in order. `errant` is its set of errant transactions. `saved` is the location
 /// to which they were already exported, if any.
-#[must_use]
 pub fn instructions(
     version: Version,
     server: &ServerAddr,

@@ -11,7 +11,6 @@ const TIMEOUT_MS: u64 = u64::MAX;
 
 /// Builds the statements that enable or disable semi-sync on the source side. The required number of ACKs is set before
 /// semi-sync is enabled.
-#[must_use]
 pub fn source(naming: SemiSyncNaming, on: bool, wait_count: Option<u32>) -> Vec<String> {
     let name = naming.source();
     let count = wait_count.filter(|_| on).map(|count| format!("SET GLOBAL {name}_{} = {count}", naming.wait_count()));
@@ -24,7 +23,6 @@ pub(crate) fn source_enabled(naming: SemiSyncNaming) -> String {
 }
 
 /// Builds the statement that enables or disables semi-sync on the replica side.
-#[must_use]
 pub fn replica(naming: SemiSyncNaming, on: bool) -> String {
     format!("SET GLOBAL {}_enabled = {}", naming.replica(), switch(on))
 }
@@ -39,7 +37,6 @@ pub(crate) const fn kill_timeout(is_short: bool) -> &'static str {
 
 /// Builds the statements that make semi-sync lossless. `AFTER_SYNC` hides a commit until a replica has it, and the
 /// infinite timeout prevents a fallback to asynchronous replication.
-#[must_use]
 pub fn lossless(naming: SemiSyncNaming) -> [String; 2] {
     let name = naming.source();
     [format!("SET GLOBAL {name}_wait_point = 'AFTER_SYNC'"), format!("SET GLOBAL {name}_timeout = {TIMEOUT_MS}")]
@@ -47,7 +44,6 @@ pub fn lossless(naming: SemiSyncNaming) -> [String; 2] {
 
 /// Builds the statement that decides whether commits wait for ACKs even when too few replicas are connected. It can reactivate
 /// semi-sync on a source that had fallen back to asynchronous replication.
-#[must_use]
 pub fn wait_without_replicas(naming: SemiSyncNaming, on: bool) -> String {
     let name = match naming {
         SemiSyncNaming::SourceReplica => "rpl_semi_sync_source_wait_no_replica",
@@ -87,7 +83,6 @@ pub(crate) fn dump_threads(uuid: &str) -> String {
 /// The statement reloads the optimizer's cost constants. On MySQL 5.6 it resets the accounts' hourly resource counters
 /// instead. Returns `None` for MariaDB, which cannot log anything more once two commits are waiting (observed on
 /// 10.11).
-#[must_use]
 pub fn empty_commit(version: Version) -> Option<&'static str> {
     let costs = version.series() >= (5, 7);
     let text = if costs { "FLUSH OPTIMIZER_COSTS" } else { "FLUSH USER_RESOURCES" };
@@ -95,7 +90,6 @@ pub fn empty_commit(version: Version) -> Option<&'static str> {
 }
 
 /// Builds `INSTALL PLUGIN` for the semi-sync source plugin.
-#[must_use]
 pub fn load_source(naming: SemiSyncNaming) -> String {
     load(match naming {
         SemiSyncNaming::SourceReplica => ("rpl_semi_sync_source", "semisync_source.so"),
@@ -104,7 +98,6 @@ pub fn load_source(naming: SemiSyncNaming) -> String {
 }
 
 /// Builds `INSTALL PLUGIN` for the semi-sync replica plugin.
-#[must_use]
 pub fn load_replica(naming: SemiSyncNaming) -> String {
     load(match naming {
         SemiSyncNaming::SourceReplica => ("rpl_semi_sync_replica", "semisync_replica.so"),

@@ -7,7 +7,6 @@ use crate::cli::time::parse_past;
 
 /// Arguments of `find-drop`.
 #[derive(Debug, Args)]
-#[non_exhaustive]
 pub struct Drops {
     /// DATABASE.TABLE, or the name of a table or database. Default: any.
     pub name: Option<String>,
@@ -24,7 +23,6 @@ pub struct Drops {
 
 /// Arguments of `find-changes`.
 #[derive(Debug, Args)]
-#[non_exhaustive]
 pub struct Changes {
     /// DATABASE.TABLE, or the name of a table or database.
     pub name: String,

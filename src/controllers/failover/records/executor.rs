@@ -34,7 +34,6 @@ pub enum DelegationState {
 }
 
 /// Returns the state of a `MysqlFailover` for the Job process with the identity `identity`.
-#[must_use]
 pub fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationState {
     let Some(status) = &record.status else { return DelegationState::Waiting };
     let phase = status.phase.map(read_phase).unwrap_or_default();
@@ -80,7 +79,6 @@ fn longest_s(before: &MysqlFailoverStatus, lease_s: u32) -> u32 {
 
 impl Records {
     /// Configures the store for a Job, whose executor lease lasts `lease_s` seconds from each renewal.
-    #[must_use]
     pub fn of_job(mut self, lease_s: u32) -> Self {
         self.lease_s = Some(lease_s);
         self

@@ -67,7 +67,6 @@ where
 impl Records {
     /// Makes this store add and remove the recovery finalizer. It makes no patches while `limiter` shows many
     /// concurrent recoveries.
-    #[must_use]
     pub fn with_finalizers(self, limiter: RecoveryLimiter) -> Self {
         Self { limiter: Some(limiter), ..self }
     }

@@ -36,7 +36,6 @@ pub struct HookRunState {
 
 impl HookRunState {
     /// Creates a pending hook run that has no Job yet.
-    #[must_use]
     pub fn fresh(run: Run) -> Self {
         Self { run, job: None, outcome: Outcome::Pending, said: None }
     }
@@ -59,7 +58,6 @@ fn ran_of(status: &HookStatus) -> HookRunState {
 }
 
 /// Converts a hook run to its status entry.
-#[must_use]
 pub fn status_of(ran: &HookRunState) -> HookStatus {
     let (outcome, message) = match &ran.outcome {
         Outcome::Pending => (HookOutcome::Pending, None),
@@ -72,7 +70,6 @@ pub fn status_of(ran: &HookRunState) -> HookStatus {
 }
 
 /// Returns the recoveries of `cluster` that have a hook run without a persisted result, each with all of its runs.
-#[must_use]
 pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<HookRunState>)> {
     let open = |hook: &HookStatus| matches!(hook.outcome, HookOutcome::Pending | HookOutcome::Running);
     let of = |record: &&MysqlFailover| {

@@ -79,7 +79,6 @@ fn auto_status(protection: &Protection) -> AutoStatus {
 }
 
 /// Parses `status.semiSync`. Returns `None` if it contains an invalid address.
-#[must_use]
 pub fn membership(status: &SemiSyncStatus) -> Option<Membership> {
     let ackers = status.ackers.iter().map(|text| text.parse());
     let uuids = status.uuids.iter().map(|(text, uuid)| Some((text.parse().ok()?, uuid.clone())));

@@ -182,7 +182,6 @@ fn unmet_precondition(
 }
 
 /// Returns the rebuild state of each quarantined server that has one.
-#[must_use]
 pub fn rebuilds(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, Rebuild> {
     let all = status.quarantined.iter();
     all.filter_map(|entry| Some((entry.address.parse().ok()?, rebuild(entry.rebuild.as_ref()?)))).collect()
@@ -190,7 +189,6 @@ pub fn rebuilds(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, Rebuild> {
 
 /// Returns the servers that are being overwritten, or that may have lost their data in a failed rebuild. The primary is
 /// never included.
-#[must_use]
 pub fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     let primary = status.primary.as_ref().and_then(|text| text.parse().ok());
     let all =
@@ -199,7 +197,6 @@ pub fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
 }
 
 /// Checks whether a quarantine entry must be kept because its rebuild is running, or failed after it had started.
-#[must_use]
 pub fn must_keep_entry(entry: &QuarantineStatus) -> bool {
     entry.rebuild.as_ref().is_some_and(|rebuild| self::rebuild(rebuild).unusable())
 }

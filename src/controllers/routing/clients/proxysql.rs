@@ -230,7 +230,6 @@ impl Group {
 
 impl Members {
     /// Returns the addresses of all members.
-    #[must_use]
     pub fn all(&self) -> BTreeSet<ServerAddr> {
         match self {
             Self::Primary(addr) => BTreeSet::from([addr.clone()]),

@@ -44,7 +44,6 @@ pub enum Family {
 
 impl Family {
     /// Returns the family of an IP address, or `None` for a host name.
-    #[must_use]
     pub fn of(addr: &ServerAddr) -> Option<Self> {
         match addr.host().parse().ok()? {
             IpAddr::V4(_) => Some(Self::Ipv4),
@@ -61,7 +60,6 @@ impl Family {
 }
 
 /// Returns the name of a Service's EndpointSlice for one address family.
-#[must_use]
 pub fn slice_name(service: &str, family: Family) -> String {
     match family {
         Family::Ipv4 => format!("{service}-baton"),
@@ -89,7 +87,6 @@ fn metadata(key: &ClusterKey, uid: &str, part: ServiceRole, name: String, labels
 }
 
 /// Builds the desired Service, which has no selector.
-#[must_use]
 pub fn service(key: &ClusterKey, uid: &str, config: &ServiceConfig) -> Service {
     let port = ServicePort {
         name: Some(PORT_NAME.to_owned()),
@@ -111,7 +108,6 @@ pub fn service(key: &ClusterKey, uid: &str, config: &ServiceConfig) -> Service {
 
 /// Builds the EndpointSlice that points to `primary`, or has no endpoint for `None`. `leaving` means that the primary's
 /// pod is being deleted.
-#[must_use]
 pub fn slice(
     key: &ClusterKey,
     uid: &str,
@@ -198,7 +194,6 @@ pub(super) fn is_of(slice: &EndpointSlice, config: &ServiceConfig) -> bool {
 
 /// Returns the single server to which a slice points, or `Some(None)` if it has no endpoint. Returns `None` if the
 /// slice has a form that Baton does not write.
-#[must_use]
 pub fn endpoint_of(slice: &EndpointSlice) -> Option<Option<ServerAddr>> {
     let endpoints = slice.endpoints.as_deref().unwrap_or_default();
     let port = match slice.ports.as_deref().unwrap_or_default() {
@@ -216,7 +211,6 @@ pub fn endpoint_of(slice: &EndpointSlice) -> Option<Option<ServerAddr>> {
 }
 
 /// Checks whether a slice has an owner reference to the `MysqlCluster` with this UID.
-#[must_use]
 pub fn owned_by_uid(slice: &EndpointSlice, uid: &str) -> bool {
     slice.owner_references().iter().any(|owner| owner.uid == uid)
 }
@@ -236,7 +230,6 @@ pub enum Claim {
 
 /// Checks whether the `MysqlCluster` with this `uid` owns the Service `found`, and whether the Service matches
 /// `wanted`.
-#[must_use]
 pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
     let Some(found) = found else { return Claim::Missing };
     let owner = found.owner_references().iter().find(|owner| owner.controller == Some(true));

@@ -39,7 +39,6 @@ pub struct Readers {
 
 impl Readers {
     /// Creates the router for the `MysqlCluster` with this `key` and `uid`.
-    #[must_use]
     pub fn new(client: &Client, key: ClusterKey, uid: &str) -> Self {
         let services = Api::namespaced(client.clone(), &key.namespace);
         let slices = Api::namespaced(client.clone(), &key.namespace);

@@ -68,7 +68,6 @@ pub struct Footprint {
 impl Footprint {
     /// Extracts a cluster's servers from its snapshot. A server that stopped answering keeps the identity of its last
     /// probe.
-    #[must_use]
     pub fn of(snapshot: &Snapshot, policy: &Policy) -> Self {
         let observed = || snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
         let mut members: BTreeMap<_, _> = observed()

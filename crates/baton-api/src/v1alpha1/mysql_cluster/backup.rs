@@ -14,7 +14,6 @@ pub const BACKED_UP: &str = "BackedUp";
 pub const ARCHIVING: &str = "Archiving";
 
 /// Returns the name of a cluster's archiver Deployment.
-#[must_use]
 pub fn archiver_name(cluster: &str) -> String {
     format!("{cluster}-archiver")
 }
@@ -42,7 +41,6 @@ pub(super) const ONE_CHOICE: (&str, &str) = (
 #[x_kube(validation = ("!has(self.backUpNearLimit) || !self.backUpNearLimit || has(self.restoreTimeLimit)", "backUpNearLimit needs restoreTimeLimit"))]
 #[x_kube(validation = ONE_CHOICE)]
 #[x_kube(validation = newly("!has(self.volume) && !has(self.encryption) && !(has(self.unencrypted) && self.unencrypted)", "backups would reach the bucket in clear text; add one line to spec.backup: `encryption: {secretName: NAME}` for an age key, or `unencrypted: true`. Earlier backups without encryption can be restored with either"))]
-#[non_exhaustive]
 pub struct Backup {
     /// Location, credentials and key of the repository.
     #[serde(flatten)]
@@ -99,7 +97,6 @@ pub struct Backup {
 /// The place where backups and binary logs are stored.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Repository {
     /// Bucket on AWS S3 or on compatible storage, such as MinIO, Ceph or Garage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,7 +126,6 @@ pub struct Repository {
     pub service_account_name: Option<String>,
 
     /// URL of an HTTP proxy for the requests to the bucket, for example `http://proxy:3128`. Default: none.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 300))]
     #[x_kube(validation = storage_names::ENDPOINT)]
@@ -184,7 +180,6 @@ pub struct S3 {
 /// Location and credentials of a Google Cloud Storage bucket.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Gcs {
     /// Name of an existing bucket.
     #[serde(deserialize_with = "storage_names::bucket")]
@@ -218,7 +213,6 @@ pub struct Gcs {
 /// Location and credentials of an Azure Blob Storage container.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Azure {
     /// Name of the storage account.
     #[schemars(length(min = 3, max = 24), regex(pattern = r"^[a-z0-9]+$"))]
@@ -349,7 +343,6 @@ pub struct Scratch {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("[has(self.s3), has(self.gcs), has(self.azure), has(self.volume)].exists_one(x, x)", "exactly one of s3, gcs, azure and volume must be set"))]
 #[x_kube(validation = ("has(self.serviceAccountName) || has(self.volume) || has(self.s3) && has(self.s3.secretName) || has(self.gcs) && has(self.gcs.secretName) || has(self.azure) && has(self.azure.secretName)", "the repository needs credentials: set its secretName, or serviceAccountName for workload identity"))]
-#[non_exhaustive]
 pub struct Restore {
     /// Location, credentials and key of the repository.
     #[serde(flatten)]
@@ -374,7 +367,6 @@ pub struct Restore {
 
 impl Restore {
     /// Returns the request for the latest state in `repository`.
-    #[must_use]
     pub fn new(repository: Repository) -> Self {
         Self { repository, history: None, to: None, skip_gtids: None }
     }

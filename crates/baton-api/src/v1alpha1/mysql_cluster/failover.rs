@@ -99,7 +99,6 @@ pub enum WriteCanary {
 
 impl WriteCanary {
     /// Whether the canary row is written.
-    #[must_use]
     pub const fn is_enabled(self) -> bool {
         matches!(self, Self::On | Self::Enabled)
     }

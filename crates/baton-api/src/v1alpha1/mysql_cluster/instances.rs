@@ -16,7 +16,6 @@ use crate::v1alpha1::{common::Duration, quantity::Quantity};
 /// The MySQL servers that Baton runs, each in a pod with its own PersistentVolumeClaim.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Instances {
     /// Number of servers, from 1 to 32. kubectl scale changes it. One server is not highly available. Two get
     /// durability.mode Auto. Default: 3.
@@ -98,7 +97,6 @@ pub struct Instances {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.configMapName) != has(self.secretName)", "set exactly one of configMapName and secretName"))]
-#[doc(hidden)]
 pub struct InitSql {
     /// Name of a ConfigMap in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -12,18 +12,14 @@ use crate::v1alpha1::{common::Duration, quantity::Quantity};
 pub const PROXY_READY: &str = "ProxyReady";
 
 /// Port of a proxy's pod for the clients of the replica Service.
-#[doc(hidden)]
 pub const READ_PORT: u16 = 3307;
 
 /// Start of the part of that condition's message that lists the connections which cannot move.
-#[doc(hidden)]
 pub const WOULD_CLOSE: &str = "a switchover would close";
 /// The same for the clients of the replica Service. That part comes second.
-#[doc(hidden)]
 pub const WOULD_CLOSE_READERS: &str = "a restart of the replicas would close";
 
 /// Returns the name of a cluster's proxy Deployment and of its PodDisruptionBudget.
-#[must_use]
 pub fn proxy_name(cluster: &str) -> String {
     format!("{cluster}-proxy")
 }

@@ -38,7 +38,6 @@ pub struct Routing {
 
     /// If set, primaryService points to pods of Baton's own proxy, which keeps connections through a switchover or
     /// failover. {} is enough. Requires proxy.enabled in the Helm chart.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<ProxySettings>,
 
@@ -75,7 +74,6 @@ pub struct Routing {
 }
 
 /// Settings of a Service that Baton creates.
-#[doc(hidden)]
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!(has(self.loadBalancerClass) || has(self.loadBalancerSourceRanges)) || has(self.type) && self.type == 'LoadBalancer'", "loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer"))]
@@ -107,7 +105,6 @@ pub struct ServiceOptions {
 }
 
 /// Type of a Service.
-#[doc(hidden)]
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServiceType {
     /// Reachable inside the Kubernetes cluster.

@@ -151,7 +151,6 @@ pub struct Credentials {
 
 impl Credentials {
     /// Checks whether the spec names no Secret, which is allowed if Baton runs all servers.
-    #[must_use]
     pub fn is_unset(&self) -> bool {
         self.secret_name.is_empty()
     }
@@ -189,7 +188,6 @@ pub struct Tls {
 
 impl Tls {
     /// Returns the mode that applies. A CA is always verified, because `mode` may only be the schema's default.
-    #[must_use]
     pub fn effective_mode(&self) -> TlsMode {
         match self.mode {
             TlsMode::Preferred | TlsMode::Required if self.ca_secret_name.is_some() => TlsMode::VerifyCA,

@@ -71,12 +71,10 @@ pub struct MysqlClusterStatus {
     pub restore: Option<RestoreStatus>,
 
     /// Role and lag of a cluster that follows a source (spec.standby, spec.import).
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<super::standby::StandbyStatus>,
 
     /// The value that standby.id had when spec.standby or spec.import was removed. It is used again with spec.standby.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_side_id: Option<String>,
 
@@ -431,7 +429,6 @@ pub struct SemiSyncStatus {
 
 impl SemiSyncStatus {
     /// Checks whether Baton has changed settings that it must restore when it stops managing the servers.
-    #[must_use]
     pub fn has_changes(&self) -> bool {
         self.auto.is_some() || !self.persisted_read_only.is_empty()
     }

@@ -136,7 +136,6 @@ pub struct MysqlFailoverStatus {
     pub hooks: Vec<HookStatus>,
 
     /// Client connections that Baton's proxy moved or closed. They are added shortly after the last phase.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<ConnectionsStatus>,
 
@@ -181,13 +180,11 @@ pub enum FailoverPhase {
 
 impl FailoverPhase {
     /// Checks whether this is a final phase.
-    #[must_use]
     pub fn finished(self) -> bool {
         matches!(self, Self::Succeeded | Self::Failed | Self::Refused)
     }
 
     /// Checks whether the new primary has been made writable by this phase.
-    #[must_use]
     pub fn promoted(self) -> bool {
         matches!(self, Self::Writable | Self::Completing | Self::Succeeded)
     }

@@ -18,7 +18,6 @@ impl AuditEntry {
     /// Creates an audit entry of type `what` for a change by the user `by`, with the details `said`. Long texts are
     /// truncated. Without `server`, the entry applies to the whole cluster, or to all clusters in the operator-wide
     /// log.
-    #[must_use]
     pub fn new(at: Timestamp, what: &str, server: Option<&str>, by: &str, said: &str) -> Self {
         let cut = |text: &str| text.chars().take(TEXT_LEN_MAX).collect::<String>();
         Self {

@@ -25,13 +25,11 @@ pub enum Level {
 
 impl Level {
     /// Checks whether the level reports a fault, and not a choice of the user or a lack of observations.
-    #[must_use]
     pub fn is_problem(self) -> bool {
         self <= Self::Warning
     }
 
     /// Returns the level's name in lower case.
-    #[must_use]
     pub const fn label(self) -> &'static str {
         match self {
             Self::Critical => "critical",
@@ -63,7 +61,6 @@ pub enum Area {
 
 impl Area {
     /// Returns the area's name in lower case.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Writes => "writes",
@@ -88,25 +85,21 @@ macro_rules! risks {
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
             /// Returns the machine-readable name, for example `NoFailover`.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$name => stringify!($name),)+ }
             }
 
             /// Returns the urgency.
-            #[must_use]
             pub const fn level(self) -> Level {
                 match self { $(Self::$name => Level::$level,)+ }
             }
 
             /// Returns the affected area.
-            #[must_use]
             pub const fn area(self) -> Area {
                 match self { $(Self::$name => Area::$area,)+ }
             }
 
             /// Returns the statement of what the user risks.
-            #[must_use]
             pub const fn sentence(self) -> &'static str {
                 match self { $(Self::$name => $sentence,)+ }
             }

@@ -96,7 +96,6 @@ macro_rules! codes {
             }
 
             /// Returns the properties of this code.
-            #[must_use]
             pub const fn row(self) -> Row {
                 match self {
                     $(Self::$code => Row {
@@ -317,13 +316,11 @@ codes! {
 
 impl Code {
     /// Returns Baton's name for the code.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         self.row().name
     }
 
     /// Returns a fixed, short description of the problem.
-    #[must_use]
     pub const fn description(self) -> &'static str {
         self.row().about
     }

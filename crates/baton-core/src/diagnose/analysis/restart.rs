@@ -16,7 +16,6 @@ use crate::{
 
 /// Returns the receiver restarts that these analyses call for. MariaDB replicas are excluded, because restarting the
 /// receiver of a GTID channel there can discard the relay logs.
-#[must_use]
 pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<PlannedAction> {
     let acts = |analysis: &&Analysis| {
         let is_primary = snapshot.primary.as_ref() == Some(&analysis.server);

@@ -25,7 +25,6 @@ use crate::{
 const QUIET_MS: u64 = 30;
 
 /// Returns the source tests to start because the primary does not respond.
-#[must_use]
 pub fn source_tests(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<PlannedAction> {
     let Some((primary, since)) = undecided_primary(snapshot, policy, analyses) else { return Vec::new() };
     if uses_semi_sync(snapshot, policy) && holds(Rule::NoTestWithAcks) {

@@ -8,7 +8,6 @@ const TRIED_MAX: usize = 8;
 /// Runs [`decide`], and skips a candidate for which `hangs` reports that too few semi-sync replicas would remain.
 ///
 /// If commits would hang for lack of ACKs on every candidate tried, returns the first decision and `true`.
-#[must_use]
 pub fn decide_acked(input: &SelectionInput<'_>, mut hangs: impl FnMut(&Chosen) -> bool) -> (Decision, bool) {
     let first = decide(input);
     let mut last = match &first.outcome {

@@ -44,7 +44,6 @@ pub(super) fn exclusion(input: &SelectionInput<'_>, addr: &ServerAddr, seen: &Ob
 }
 
 /// Formats the message for a server whose owner lock is held by another `MysqlCluster`.
-#[must_use]
 pub fn other_owner(server: &ServerAddr, connection: u64) -> String {
     format!(
         "another MysqlCluster manages {server} (connection {connection} holds the lock baton.owner); delete one of \
@@ -235,7 +234,6 @@ pub(super) fn handicap(input: &SelectionInput<'_>, seen: &Observation) -> Option
 
 /// Returns why the configuration of the two servers keeps `replica` from replicating from `source`, and how to fix it.
 /// Versions are compared separately, because the user may prefer a newer server during an upgrade.
-#[must_use]
 pub fn incompatibility(replica: &Observation, source: &Observation) -> Option<String> {
     let id = source.identity.server_id;
     let channel = replica.channels.first();

@@ -103,7 +103,6 @@ pub enum Fate {
 
 /// Plans a guided recovery. `wanted` is the server that the user asks to promote, and `gone` are the servers that the
 /// user declares permanently gone.
-#[must_use]
 pub fn plan(situation: &Situation<'_>, wanted: Option<&ServerAddr>, gone: &[ServerAddr]) -> Plan {
     let members = members(situation);
     let servers: Vec<_> = members.iter().map(|addr| describe(situation, addr, &members, gone)).collect();

@@ -41,7 +41,6 @@ pub struct HookSpec {
 
 impl HookSpec {
     /// Returns whether the failover or switchover that `event` precedes must wait for this hook.
-    #[must_use]
     pub fn gates(&self, event: Event) -> bool {
         self.aborts && matches!(event, Event::PreSwitchover | Event::PreFailover)
     }

@@ -94,30 +94,23 @@ pub const NAMES: [&str; 45] = [
 ];
 
 /// The variable that identifies a change of the primary in all of its hooks.
-#[doc(hidden)]
 pub const CHANGE_ID: &str = "BATON_CHANGE_ID";
 /// The variable that is `true` in a test of the hooks, and otherwise `false`.
-#[doc(hidden)]
 pub const TEST: &str = "BATON_TEST";
 /// Name prefix of the variables from `spec.variables`.
-#[doc(hidden)]
 pub const USER_PREFIX: &str = "BATON_VAR_";
 
 /// Returns the name under which hooks see a key of `spec.variables`.
-#[doc(hidden)]
-#[must_use]
 pub fn variable_name(key: &str) -> String {
     format!("{USER_PREFIX}{}", key.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
 }
 
 /// Returns the names of the variables that every hook gets. [`NAMES`] cannot grow, because its length is in its type.
-#[doc(hidden)]
 pub fn built_in() -> impl Iterator<Item = &'static str> {
     NAMES.into_iter().chain([CHANGE_ID, TEST])
 }
 
 /// Returns the variables for one hook run, in the order of [`NAMES`].
-#[must_use]
 pub fn variables(about: &VariableSource<'_>, recovery: &Recovery, run: &Run) -> Vec<(&'static str, String)> {
     let values = own(about, recovery, run).into_iter().chain(orchestrator(about, recovery));
     NAMES.into_iter().zip(values).collect()

@@ -16,8 +16,6 @@ pub(super) fn with_remedy(reason: &str) -> String {
 }
 
 /// Returns the message of a `MysqlFailover` record without the command that resolves it.
-#[doc(hidden)]
-#[must_use]
 pub fn without_remedy(message: &str) -> &str {
     message.strip_suffix(REMEDY).unwrap_or(message)
 }
@@ -28,7 +26,6 @@ fn blocked_message(reason: &str) -> String {
 }
 
 /// Returns the reason in the `message` of a `MysqlFailover` record if the recovery is blocked.
-#[must_use]
 pub fn blocked_reason(message: &str) -> Option<&str> {
     without_remedy(message).strip_prefix(PREFIX)
 }

@@ -9,7 +9,6 @@ impl Machine {
     ///
     /// The list is empty once another server may have replaced the old primary, which must then get no more semi-sync
     /// ACKs.
-    #[must_use]
     pub fn left_stopped(&self) -> Vec<ServerAddr> {
         let replaced =
             self.members.values().any(|member| member.changes.maybe_writable) || self.past_point_of_no_return();
@@ -28,7 +27,6 @@ impl Machine {
     /// That is the case if replicas were repointed to the chosen server, if that server may have an epoch row or client
     /// writes, or if a switchover may have blocked writes. Always false for a forced failover, whose record belongs to
     /// the user and is never recreated.
-    #[must_use]
     pub fn is_irreversible(&self) -> bool {
         let changed = self
             .members

@@ -40,15 +40,11 @@ const RECEIVE_MS: u64 = 5000;
 
 impl Recovery {
     /// Checks whether this is a guided recovery that promoted the old primary itself.
-    #[doc(hidden)]
-    #[must_use]
     pub fn kept_primary(&self) -> bool {
         self.consent.is_some() && self.new_primary.as_ref() == Some(&self.old_primary)
     }
 
     /// Checks whether this recovery took the primary role from a server.
-    #[doc(hidden)]
-    #[must_use]
     pub fn replaced(&self, server: &ServerAddr) -> bool {
         self.phase.promoted() && self.old_primary == *server && !self.kept_primary()
     }
@@ -57,8 +53,6 @@ impl Recovery {
 impl Machine {
     /// Creates the machine that executes `plan` for a request that accepts the loss of `accepted`. Returns `None` if
     /// the plan has no primary.
-    #[doc(hidden)]
-    #[must_use]
     pub fn guided(
         situation: &Situation<'_>,
         plan: &Plan,
@@ -105,8 +99,6 @@ impl Machine {
 
     /// Checks whether a guided recovery may replace this recovery now. That is so while no server has been promoted,
     /// and no statement that makes a server writable is in flight.
-    #[doc(hidden)]
-    #[must_use]
     pub fn can_be_superseded(&self) -> bool {
         matches!(self.stage, Stage::Fence | Stage::Promote | Stage::Reopen | Stage::Restore(_))
             && self.in_flight.values().all(|(action, _)| *action != Action::Unfence)

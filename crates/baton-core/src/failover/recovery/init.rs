@@ -33,7 +33,6 @@ use crate::{
 impl Recovery {
     /// Creates a `MysqlFailover` record in phase `Pending` for the recovery of `cause.server`, with all other fields
     /// empty.
-    #[must_use]
     pub fn intent(part: FailedRole, epoch: Epoch, executor: &str, cause: Cause) -> Self {
         Self {
             record: String::new(),
@@ -82,7 +81,6 @@ impl Machine {
     ///
     /// `first_sign` is the time at which the first failed probe ended. The caller sets the record's name through
     /// [`Machine::record_mut`].
-    #[must_use]
     pub fn new(
         snapshot: &Snapshot,
         policy: &Policy,
@@ -143,7 +141,6 @@ impl Machine {
     /// unless the new primary is already writable.
     ///
     /// `since` is the time from which no other executor can act. `wall_ms` is the current Unix time in milliseconds.
-    #[must_use]
     pub fn resume(
         record: Recovery,
         snapshot: &Snapshot,

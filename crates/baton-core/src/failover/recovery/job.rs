@@ -77,7 +77,6 @@ impl Machine {
     ///
     /// The record does not hold the old primary's own source, query results, data loss on replicas, which channels and
     /// filters belong to the cluster, or the fact that commits hang.
-    #[must_use]
     pub fn record_suffices_for_job(&self) -> bool {
         let has_query_results = |member: &Member| member.probe.as_ref().is_some_and(|it| self.needs_results(&it.facts));
         let has_foreign_setup = |probe: &Observation| !probe.outside.channels.is_empty() || !probe.filters().is_empty();
@@ -118,7 +117,6 @@ impl Machine {
 
     /// Checks whether the recovery was handed off to a Job. The recovery is unfinished, but this state machine does
     /// nothing more.
-    #[must_use]
     pub fn left(&self) -> bool {
         self.stage == Stage::Done && self.record.executor.is_empty()
     }
@@ -197,7 +195,6 @@ impl Machine {
 
     /// Checks whether the write that hands the recovery off to a Job was sent and its outcome is unknown. The leader
     /// must do nothing else in that state.
-    #[must_use]
     pub fn may_be_handed_off(&self) -> bool {
         self.stage == Stage::Handoff && self.handoff.write_sent()
     }

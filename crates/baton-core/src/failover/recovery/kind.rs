@@ -20,7 +20,6 @@ pub enum RecoveryKind {
 
 impl RecoveryKind {
     /// Returns the kind of a recovery whose `cause.analysis` is `analysis`.
-    #[must_use]
     pub fn of(analysis: &str) -> Self {
         match analysis {
             FORCED => Self::Forced,
@@ -32,7 +31,6 @@ impl RecoveryKind {
     }
 
     /// Checks whether a user requested the recovery.
-    #[must_use]
     pub fn is_requested(self) -> bool {
         matches!(self, Self::Forced | Self::Switchover)
     }

@@ -109,7 +109,6 @@ pub struct Gate {
 
 impl Gate {
     /// Returns how much longer the executor may act, in milliseconds.
-    #[must_use]
     pub fn remaining_ms(&self) -> u64 {
         self.leader_until.since_ms(self.now)
     }
@@ -176,7 +175,6 @@ pub(super) struct Clock {
 
 impl Machine {
     /// Returns the current state of the `MysqlFailover` record.
-    #[must_use]
     pub fn record(&self) -> &Recovery {
         &self.record
     }
@@ -187,7 +185,6 @@ impl Machine {
     }
 
     /// Checks whether the state machine has nothing more to do.
-    #[must_use]
     pub fn finished(&self) -> bool {
         self.stage == Stage::Done && self.persisted.retry_at.is_none()
     }

@@ -13,8 +13,6 @@ const CHOICE_WAIT_MS: u64 = 10_000;
 
 impl Machine {
     /// Checks whether this is a switchover whose executor is certain that writes were never blocked.
-    #[doc(hidden)]
-    #[must_use]
     pub fn can_start_over(&self) -> bool {
         let untouched = self
             .forced
@@ -25,8 +23,6 @@ impl Machine {
 
     /// Starts a switchover again under its record and epoch, after [`Self::can_start_over`] held for its last machine.
     /// Returns `None` unless the old primary still is the writable primary.
-    #[doc(hidden)]
-    #[must_use]
     pub fn start_over(record: &Recovery, snapshot: &Snapshot, policy: &Policy, executor: &str) -> Option<Self> {
         let writable = snapshot.servers.get(&record.old_primary)?.answering()?.settings.writable();
         if record.phase != Phase::Pending || !writable || snapshot.primary.as_ref() != Some(&record.old_primary) {
@@ -41,7 +37,6 @@ impl Machine {
     }
 
     /// Notes that this executor resumes a recovery that it had to interrupt itself.
-    #[doc(hidden)]
     pub fn note_own_interruption(&mut self) {
         self.persisted.own_interruption = true;
     }
@@ -86,7 +81,6 @@ impl Machine {
     /// Adds the old primary's replicas that had not responded yet when this executor resumed the recovery, while fencing
     /// has stopped no replica. The record names only semi-sync replicas until a candidate is chosen, so the recovery would
     /// otherwise wait forever for replicas that it does not know.
-    #[doc(hidden)]
     pub fn admit_late_replicas(&mut self, snapshot: &Snapshot) {
         let stuck = self.stage == Stage::Fence && !self.members.values().any(Member::is_detached_from_old);
         if !stuck || self.record.new_primary.is_some() {

@@ -24,7 +24,6 @@ pub struct Stored {
 
 impl Recovery {
     /// Returns the facts that other executors will rely on once this `MysqlFailover` record is persisted.
-    #[must_use]
     pub fn stored(&self) -> Stored {
         let closed = self.old_primary_dead || self.timings.fenced.is_some();
         Stored { choice: self.new_primary.clone(), closed }

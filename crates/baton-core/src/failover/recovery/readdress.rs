@@ -15,7 +15,6 @@ use crate::model::{
 impl Recovery {
     /// Checks whether a probe of the old primary's address reached the old primary, and not another server that has
     /// taken over the address.
-    #[must_use]
     pub fn is_old(&self, probe: &Observation) -> bool {
         self.old_primary_uuid.as_ref().is_none_or(|uuid| *uuid == probe.identity.uuid)
     }

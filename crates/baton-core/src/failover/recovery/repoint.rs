@@ -26,7 +26,6 @@ use crate::{
 impl Recovery {
     /// Checks whether a server has replicated no transaction written after this failover. Always false on MariaDB,
     /// whose positions cannot show this.
-    #[must_use]
     pub fn missed_by(&self, probe: &Observation) -> bool {
         let own = probe.executed.of_source(&probe.identity.uuid);
         let newer = |set| probe.executed.subtract(set).subtract(&own);
@@ -36,7 +35,6 @@ impl Recovery {
 
     /// Checks whether Baton leaves a server to the user or to another tool: the mode is `DetectOnly`, and the server has
     /// replicated from the new primary, so that this recovery is complete there.
-    #[must_use]
     pub fn releases(&self, probe: &Observation, policy: &Policy) -> bool {
         let uuid = self.uuids().find(|(addr, _)| self.new_primary.as_ref() == Some(*addr));
         let Some(((_, uuid), set)) = uuid.zip(self.promoted_set.as_ref()) else { return false };

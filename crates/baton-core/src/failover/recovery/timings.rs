@@ -26,7 +26,6 @@ pub struct Timings {
 impl Recovery {
     /// Returns the milliseconds since the first sign of the failure, for an executor that resumes at Unix time
     /// `wall_ms`.
-    #[must_use]
     pub fn elapsed_ms(&self, wall_ms: u64) -> u64 {
         let Timings { detected, recorded, fenced, chosen, writable, routed, .. } = self.timings;
         let since = self.began_ms.map(|began_ms| wall_ms.saturating_sub(began_ms) + detected.unwrap_or_default());

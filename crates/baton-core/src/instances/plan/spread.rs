@@ -117,8 +117,6 @@ fn crowded<'a>(state: &'a State, nodes: &Nodes) -> Option<&'a Instance> {
 }
 
 /// Returns the nodes to which a replica could move to spread the cluster.
-#[doc(hidden)]
-#[must_use]
 pub fn nodes_to_spread_to(state: &State, nodes: &Nodes) -> BTreeSet<String> {
     crowded(state, nodes).into_iter().flat_map(|instance| better_nodes(state, nodes, instance)).cloned().collect()
 }

@@ -56,7 +56,6 @@ pub(super) fn check_fit(state: &State) -> Result<(), Problem> {
 }
 
 /// Returns the size of a new claim in bytes: that of the spec, or more if the data has outgrown it.
-#[must_use]
 pub fn size_for_new_claim(state: &State) -> u64 {
     // A user or an autoresizer may have enlarged the primary's claim beyond the spec.
     let kept = state.primary_instance().filter(|primary| !is_outdated(state, primary));

@@ -50,7 +50,6 @@ pub struct Database {
 
 impl Database {
     /// Finds a database that has changed after the last write to the binary log, at `written_us`.
-    #[must_use]
     pub fn unlogged(databases: &[Self], written_us: i64) -> Option<&Self> {
         databases.iter().find(|it| it.changed_us > written_us)
     }

@@ -48,7 +48,6 @@ pub struct Inputs<'a> {
 }
 
 /// Decides what a server does that has crashed as the primary.
-#[must_use]
 pub fn verdict(inputs: &Inputs<'_>) -> Verdict {
     let refusal = match replacement(inputs) {
         Ok(replacement) => return Verdict::Rewind(replacement),

@@ -231,7 +231,6 @@ fn waits(seen: &Observation) -> bool {
 ///
 /// A server is skipped if it has transactions from the new epoch and no source. It has been a replica since the
 /// failover, so a user, or a failover that this process does not know yet, has promoted it.
-#[must_use]
 pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
     let promoted_current = |record: &&Recovery| record.phase.promoted() && record.new_primary == snapshot.primary;
     let leave = policy.failover.old_primary == OldPrimary::Leave;

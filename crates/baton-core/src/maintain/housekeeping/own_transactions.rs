@@ -23,8 +23,6 @@ const DUPLICATE_KEY: u32 = 1062;
 /// Returns the actions with which the primary adopts errant transactions, if Baton wrote them.
 ///
 /// The primary may not be writable yet, so the caller must not run them without checking that.
-#[doc(hidden)]
-#[must_use]
 pub fn adoptions(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
     let primary = snapshot.primary.as_ref().filter(|addr| acts(policy, last, addr));
     let Some((server, primary)) = primary.and_then(|addr| Some((addr, snapshot.last(addr)?))) else {

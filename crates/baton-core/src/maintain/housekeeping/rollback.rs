@@ -16,8 +16,6 @@ use crate::{
 
 /// Returns the actions that make the targets of a rolled-back switchover replicas again. `unresolved` is the newest
 /// recovery of the primary, if it has promoted no server.
-#[doc(hidden)]
-#[must_use]
 pub fn after_rollback(snapshot: &Snapshot, policy: &Policy, unresolved: Option<&Recovery>) -> Vec<PlannedAction> {
     let rolled_back = |it: &&Recovery| it.phase == Phase::Failed && it.cause.is_switchover() && it.left().count() > 0;
     let Some(record) = unresolved.filter(rolled_back) else { return Vec::new() };

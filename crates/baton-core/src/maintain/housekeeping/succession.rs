@@ -17,7 +17,6 @@ use crate::{
 
 /// Returns the semi-sync membership to persist before the primary is made writable. Returns `None` if the membership
 /// already names this primary, or if the latest failover, `last`, did not promote it with semi-sync.
-#[must_use]
 pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Option<Membership> {
     let (spec, primary) = (policy.semi_sync.filter(|spec| !spec.lowers && !policy.paused)?, snapshot.primary.as_ref()?);
     let known = snapshot.ledger.newest().filter(|known| known.source != *primary)?;

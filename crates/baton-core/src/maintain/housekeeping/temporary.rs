@@ -11,7 +11,6 @@ use crate::model::{
 };
 
 /// Returns the actions that undo temporary changes. Must not be called while a recovery runs.
-#[must_use]
 pub fn undo_temporary(snapshot: &Snapshot, policy: &Policy) -> Vec<PlannedAction> {
     let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr));
     let primary_fails = primary.is_some_and(|state| state.failure.is_some());

@@ -149,7 +149,6 @@ fn primary_has_binlogs(donor: &Observation, primary: &Observation) -> bool {
 /// Returns whether `CLONE` can be used between two versions. They must be the same release, or belong to one series in
 /// which MySQL allows different patch levels (8.0.37 and later, 8.4, 9). Donors before 8.0.27 are rejected because they
 /// always block DDL during a clone.
-#[must_use]
 pub fn can_clone(from: Version, to: Version) -> bool {
     let patched =
         |version: Version| version.series() == (8, 0) && version.number >= (8, 0, 37) || version.series() >= (8, 4);

@@ -45,7 +45,6 @@ pub enum CloneProgress {
 ///
 /// An interrupted clone leaves a server without data and with an empty GTID set. Such a server must not be mistaken for
 /// one that merely has no errant transactions.
-#[must_use]
 pub fn clone_progress(
     seen: &Observation,
     copying: Option<&Copying>,

@@ -31,14 +31,12 @@ pub struct Earlier {
 
 impl Earlier {
     /// Returns whether this relocation can block the next one for the same intermediate primary.
-    #[must_use]
     pub fn counts(&self, block_ms: u64) -> bool {
         !self.acknowledged && self.age_ms < block_ms
     }
 }
 
 /// Returns the reason why the cooldown blocks moving replicas away from `lost`, or `None` if it does not.
-#[must_use]
 pub fn held(history: &[Earlier], block_ms: u64, lost: &ServerAddr, movable: &BTreeSet<ServerAddr>) -> Option<String> {
     let recent: Vec<_> = history.iter().filter(|past| past.lost == *lost && past.counts(block_ms)).collect();
     let newest = recent.iter().min_by_key(|past| past.age_ms)?;
@@ -54,7 +52,6 @@ pub fn held(history: &[Earlier], block_ms: u64, lost: &ServerAddr, movable: &BTr
 
 /// Returns the number for the `MysqlFailover` record of the cluster's next relocation, based on the names of the
 /// existing records.
-#[must_use]
 pub fn next_number(history: &[Earlier]) -> u64 {
     let number = |past: &Earlier| past.record.rsplit('-').next()?.parse::<u64>().ok();
     history.iter().filter_map(number).max().unwrap_or_default().saturating_add(1)

@@ -18,7 +18,6 @@ pub enum Obstacle {
 
 impl Obstacle {
     /// Returns the reason as a sentence about the replica.
-    #[must_use]
     pub fn reason(&self) -> &str {
         match self {
             Self::NotYet(reason) | Self::Never(reason) => reason,
@@ -29,7 +28,6 @@ impl Obstacle {
 /// Returns the obstacle that keeps `replica` from replicating from `source`, if any. `source` is `primary` or a server
 /// below it. Transactions that `source` lacks are no obstacle on MySQL if the primary has them, because `source` will
 /// receive them.
-#[must_use]
 pub fn obstacle(replica: &Observation, source: &Observation, primary: &Observation) -> Option<Obstacle> {
     let never = |reason: &str| Some(Obstacle::Never(reason.to_owned()));
     if let Some(reason) = incompatibility(replica, source) {

@@ -78,7 +78,6 @@ pub struct RelocationStart<'a> {
 
 impl RelocationRun {
     /// Creates a relocation at `now`. It plans no action until its `MysqlFailover` record is persisted.
-    #[must_use]
     pub fn new(now: Mono, snapshot: &Snapshot, plan: Plan, beginning: RelocationStart<'_>) -> Self {
         let RelocationStart { record, epoch, executor, analysis, evidence, first_sign, hooks } = beginning;
         let lost = analysis.server.clone();
@@ -97,7 +96,6 @@ impl RelocationRun {
     }
 
     /// Resumes a relocation that another process started. `wall_ms` is the wall-clock time that corresponds to `now`.
-    #[must_use]
     pub fn resume(record: Recovery, now: Mono, wall_ms: u64) -> Self {
         let first_sign = Mono(now.0.saturating_sub(record.elapsed_ms(wall_ms)));
         Self::build(record, first_sign, now)
@@ -119,7 +117,6 @@ impl RelocationRun {
     }
 
     /// Returns the current state of the `MysqlFailover` record.
-    #[must_use]
     pub fn record(&self) -> &Recovery {
         &self.record
     }
@@ -139,7 +136,6 @@ impl RelocationRun {
     }
 
     /// Returns whether the relocation has ended.
-    #[must_use]
     pub fn finished(&self) -> bool {
         self.record.phase.finished()
     }

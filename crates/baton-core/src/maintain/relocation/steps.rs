@@ -37,7 +37,6 @@ pub fn toward(seen: &Observation, source: &ServerAddr) -> Result<(Action, &'stat
 
 /// Makes a repoint disable replica-side semi-sync if Baton manages semi-sync. A moved replica must not send ACKs before
 /// it is in the persisted membership.
-#[must_use]
 pub fn without_acks(action: Action, policy: &Policy) -> Action {
     match action {
         Action::Repoint { source, .. } if policy.semi_sync.is_some() => {

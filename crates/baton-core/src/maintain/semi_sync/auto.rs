@@ -167,7 +167,6 @@ pub(crate) fn disconnections(snapshot: &Snapshot, policy: &Policy) -> Vec<Planne
 }
 
 /// Returns the pause between probes while commits may have to be released, or the protection is being raised.
-#[must_use]
 pub fn hurry_ms(snapshot: &Snapshot, policy: &Policy) -> Option<u64> {
     let cx = Context::of(snapshot, policy).filter(|cx| policy.auto && cx.seen.settings.writable())?;
     let source = cx.seen.semi_sync.source.as_ref().filter(|source| source.enabled && source.waiting > 0);
@@ -181,7 +180,6 @@ pub fn hurry_ms(snapshot: &Snapshot, policy: &Policy) -> Option<u64> {
 }
 
 /// Returns why an automatic failover of `primary` could lose confirmed commits, if the policy needs proof that it cannot.
-#[must_use]
 pub fn unproven(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<String> {
     let needs_proof = policy.auto && policy.failover.data_loss != Some(DataLoss::Accept) && holds(Rule::ProofFirst);
     if !needs_proof || snapshot.protects(primary).is_some() {

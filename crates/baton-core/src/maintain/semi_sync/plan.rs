@@ -46,7 +46,6 @@ pub struct Plan {
 
 /// Computes the semi-sync plan. It has no actions while the primary is not writable. During a pause or the primary's
 /// maintenance it only lowers the protection.
-#[must_use]
 pub fn plan(snapshot: &Snapshot, policy: &Policy) -> Plan {
     if let Some(known) = snapshot.ledger.newest().filter(|_| policy.semi_sync.is_none()) {
         return release::plan(snapshot, policy, known);

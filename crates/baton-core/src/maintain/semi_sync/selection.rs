@@ -56,7 +56,6 @@ pub enum Unmet {
 
 impl Unmet {
     /// Returns the reason to use in a status condition.
-    #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
             Self::OneAckOnly(_) => "OneAckOnly",
@@ -68,7 +67,6 @@ impl Unmet {
     }
 
     /// Checks whether the problem is with the primary, so that more or different replicas would not help.
-    #[must_use]
     pub fn hopeless(&self) -> bool {
         matches!(self, Self::OneAckOnly(_) | Self::ZoneUnknown(_) | Self::CoPrimary(_))
     }
@@ -86,7 +84,6 @@ pub struct Choice {
 /// Returns why a replica must not be a semi-sync replica, or `None` if it may be one.
 ///
 /// An ACK is worthless if the replica cannot be promoted.
-#[must_use]
 pub fn exclusion(addr: &ServerAddr, seen: &Observation, policy: &Policy) -> Option<&'static str> {
     let channel = seen.channels.first();
     match () {
@@ -120,7 +117,6 @@ pub(crate) fn can_swap(old: (&ServerAddr, &Observation), new: (&ServerAddr, &Obs
 }
 
 /// Returns the reachable replicas that currently send ACKs to `source`.
-#[must_use]
 pub fn below(snapshot: &Snapshot, source: &ServerAddr) -> BTreeSet<ServerAddr> {
     let acks = |state: &ServerState| state.answering().is_some_and(|seen| seen.semi_sync.acknowledges());
     let replicas = snapshot.replicas_of(source).into_iter().filter(|(_, state)| acks(state));
@@ -129,7 +125,6 @@ pub fn below(snapshot: &Snapshot, source: &ServerAddr) -> BTreeSet<ServerAddr> {
 
 /// Selects the semi-sync replicas of `source` from `replicas`. Among replicas of equal rank, the current semi-sync
 /// replicas (`kept`) are preferred.
-#[must_use]
 pub fn choose(
     (source, seen): (&ServerAddr, &Observation),
     replicas: &BTreeMap<&ServerAddr, &Observation>,
@@ -179,7 +174,6 @@ pub fn choose(
 ///
 /// The worst case takes its ACKs first from the primary's zone `own`, and then from whole zones in order of decreasing
 /// size.
-#[must_use]
 pub fn cover<'a>(ackers: impl Iterator<Item = Option<&'a str>>, own: Option<&str>, spec: SemiSync) -> bool {
     if spec.zones <= 1 {
         return true;

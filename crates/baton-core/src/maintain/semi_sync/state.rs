@@ -22,7 +22,6 @@ use crate::{
 
 /// Reports whether the semi-sync settings in the spec are in force. Returns `None` if Baton does not manage semi-sync
 /// or the primary is unreachable.
-#[must_use]
 pub fn durable(snapshot: &Snapshot, policy: &Policy) -> Option<ConditionValue> {
     let cx = Context::of(snapshot, policy)?;
     let choice = cx.choice();

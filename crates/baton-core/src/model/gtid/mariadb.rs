@@ -29,7 +29,6 @@ impl GtidSet {
     /// If `other` has no entry for a server ID, that server's transactions count as shared up to the newest transaction
     /// of the domain that both sets have. The reason is that a server restored from a backup knows only the newest GTID
     /// of that backup.
-    #[must_use]
     pub fn binlog_extra(&self, other: &Self) -> Self {
         let shared = |of: &str| {
             let same = self.sources.keys().filter(|name| domain(name) == domain(of));
@@ -40,7 +39,6 @@ impl GtidSet {
 
     /// Returns the transactions in the binary log of `self` that come after `positions`. `self` must come from
     /// [`GtidSet::of_binlog_state`], while `positions` is keyed by domain only.
-    #[must_use]
     pub fn beyond(&self, positions: &Self) -> Self {
         self.above(|name| positions.last(domain(name)))
     }
@@ -59,7 +57,6 @@ impl GtidSet {
     }
 
     /// Returns whether the set has transaction `number` of `source`.
-    #[must_use]
     pub fn has(&self, source: &str, number: u64) -> bool {
         self.sources.get(source).is_some_and(|runs| covers(runs, (number, number)))
     }

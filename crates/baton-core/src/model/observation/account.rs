@@ -17,7 +17,6 @@ pub enum AccountProblem {
 
 impl AccountProblem {
     /// Returns the problem that a MySQL or MariaDB error number reports, if any.
-    #[must_use]
     pub fn of_error(code: u32) -> Option<Self> {
         match code {
             1820 | 1862 => Some(Self::Expired),

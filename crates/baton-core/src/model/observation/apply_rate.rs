@@ -23,7 +23,6 @@ pub struct ApplyRate {
 
 impl ApplyRate {
     /// Returns the rate of a server after the probe `now`. `last` is its previous probe.
-    #[must_use]
     pub fn after(last: Option<&Observation>, now: &Observation) -> Self {
         let Some(last) = last.filter(|last| last.identity.uuid == now.identity.uuid) else { return Self::default() };
         if !is_busy(last) || !is_busy(now) {
@@ -51,13 +50,11 @@ fn is_busy(seen: &Observation) -> bool {
 
 impl Observation {
     /// Returns the number of transactions that the server has received and not yet applied.
-    #[must_use]
     pub fn unapplied(&self) -> u64 {
         self.total().subtract(&self.executed).count()
     }
 
     /// Estimates the time that the server needs to apply its relay log, in milliseconds.
-    #[must_use]
     pub fn apply_ms(&self) -> u64 {
         let rate = if self.apply_rate.ms >= MEASURED_MS { self.apply_rate } else { ASSUMED };
         self.unapplied().saturating_mul(rate.ms).checked_div(rate.transactions.max(1)).unwrap_or_default()

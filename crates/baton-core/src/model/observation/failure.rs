@@ -27,13 +27,11 @@ pub enum FailureKind {
 
 impl FailureKind {
     /// Returns whether a process responded, in which case the server must not be treated as dead.
-    #[must_use]
     pub fn alive(self) -> bool {
         !matches!(self, Self::Refused | Self::Silent | Self::Address)
     }
 
     /// Returns the reason to use in status conditions.
-    #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
             Self::Refused => "ConnectionRefused",
@@ -48,7 +46,6 @@ impl FailureKind {
     }
 
     /// Returns a troubleshooting hint for users.
-    #[must_use]
     pub fn hint(self) -> &'static str {
         match self {
             Self::Refused => "check that MySQL is running and listens on this port",
@@ -81,12 +78,10 @@ pub struct Failure {
 
 impl Failure {
     /// Message of a connection that the peer accepted and then closed.
-    #[doc(hidden)]
     pub const CLOSED: &str = "connection closed";
 
     /// Returns the message to show to users. Timeouts and address errors get a fixed text, because successive attempts
     /// differ in the step that fails and in its duration, and the shown text should stay stable.
-    #[must_use]
     pub fn shown(&self) -> &str {
         match self.kind {
             FailureKind::Silent if self.message != Self::CLOSED => "no response within the timeout",

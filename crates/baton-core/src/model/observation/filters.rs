@@ -53,7 +53,6 @@ impl FilterKind {
     ];
 
     /// Returns the filter's name as a status column or system variable. The server may use another letter case.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::DoDb => "replicate_do_db",
@@ -103,7 +102,6 @@ impl Filters {
     }
 
     /// Whether no filter is set.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -114,19 +112,16 @@ impl Filters {
     }
 
     /// The filters whose kind satisfies `keep`.
-    #[must_use]
     pub fn only(&self, keep: impl Fn(FilterKind) -> bool) -> Self {
         Self(self.0.iter().filter(|(kind, _)| keep(**kind)).map(|(kind, rules)| (*kind, rules.clone())).collect())
     }
 
     /// These filters, and those of `other` for the kinds that are not set here.
-    #[must_use]
     pub fn or(&self, other: &Self) -> Self {
         Self(other.0.clone().into_iter().chain(self.0.clone()).collect())
     }
 
     /// Returns those of these filters that may drop something that the `accepted` filters let through.
-    #[must_use]
     pub fn beyond(&self, accepted: &Self) -> Self {
         let covered = |kind: FilterKind| {
             let rules = self.0.get(&kind);

@@ -29,7 +29,6 @@ pub enum HolderKind {
 
 impl Holder {
     /// Returns whether `SET GLOBAL read_only` would wait for this connection.
-    #[must_use]
     pub fn blocks(&self) -> bool {
         self.kind != HolderKind::Uncommitted
     }

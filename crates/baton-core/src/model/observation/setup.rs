@@ -72,32 +72,25 @@ pub struct Setup {
     /// Whether Baton may defer, or has deferred, the syncing of the binary log.
     pub binlog_sync: BinlogSync,
     /// `max_connections` minus `Threads_connected`, up to [`Self::FREE_CONNECTIONS_MAX`].
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub free_connections: Option<usize>,
     /// Whether the current file of the binary log is long enough to delay a replica that connects (M14).
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_long_binlog: bool,
     /// Whether the server is an instance whose relay log may have lost its end in a power loss.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub relay_log_in_doubt: bool,
     /// The accounts with `REPLICATION SLAVE`. Read only if the server does not accept the Secret's replication account,
     /// and Baton may read the grant tables.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accounts: Option<Vec<AccountEntry>>,
     /// The IP addresses to which the server's host name resolves for Baton.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub ip_addresses: BTreeSet<String>,
     /// Baton's account, as a `GRANT` statement must name it.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub account: Option<String>,
     /// The grants on schemas that Baton's account lacks.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_schemas: Vec<super::SchemaGrant>,
     /// Whether a crash of the host can take transactions from the server, because `sync_binlog`,
@@ -153,7 +146,6 @@ pub enum BinlogSync {
 
 impl Setup {
     /// Highest number of free connections that is reported, so that probes of a server with plenty compare equal.
-    #[doc(hidden)]
     pub const FREE_CONNECTIONS_MAX: usize = 32;
 
     /// The server's uptime at `now`, in seconds.
@@ -173,7 +165,6 @@ pub struct ChannelSetup {
     /// The channel checks the host name in the source's certificate.
     pub verifies_host: bool,
     /// Whether the channel names its source by that server's replication address. `Channel::source` is then Baton's.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub uses_replication_address: bool,
     /// Whether the channel was in use before the server started, and has not connected since.
@@ -196,11 +187,9 @@ pub struct Login {
     /// is limited to the replicas' hosts.
     pub accepted_elsewhere: bool,
     /// The state of the account that caused the refusal. Unlike a denied login, it applies to the replicas too.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<AccountProblem>,
     /// Whether the account requires TLS.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requires_tls: bool,
 }
@@ -269,7 +258,6 @@ pub enum Lock {
 
 impl Lock {
     /// Whether commits wait for the lock. `LOCK INSTANCE FOR BACKUP` only blocks DDL and `STOP REPLICA`.
-    #[must_use]
     pub fn blocks_commits(self) -> bool {
         !matches!(self, Self::Instance(_))
     }

@@ -26,13 +26,11 @@ impl SourceTest {
     pub const USER_PREFIX: &str = "baton_test_";
 
     /// Returns whether the source responded, which proves that it runs and that the replica reaches it.
-    #[must_use]
     pub fn answered(&self) -> bool {
         self.receiver == Receiver::Running || self.error.as_ref().is_some_and(|error| !no_connection(error))
     }
 
     /// Returns whether the attempt ended without a connection.
-    #[must_use]
     pub fn failed(&self) -> bool {
         self.error.as_ref().is_some_and(no_connection)
     }

@@ -32,7 +32,6 @@ impl Discovery {
     }
 
     /// Whether an address matches `discovery.ignore`.
-    #[must_use]
     pub fn ignores(&self, addr: &ServerAddr) -> bool {
         let text = addr.to_string();
         self.ignore.iter().any(|pattern| pattern.is_match(&text))

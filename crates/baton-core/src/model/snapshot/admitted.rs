@@ -27,7 +27,6 @@ impl Snapshot {
 
     /// Whether `addr` is a host name that discovery added after the first contact, and that has not resolved to an
     /// address to which Baton may connect.
-    #[must_use]
     pub fn is_unadmitted_name(&self, addr: &ServerAddr) -> bool {
         let is_unknown = |admitted: &Admitted| ip(addr).is_none() && !admitted.names.contains(addr.host());
         self.scope.admitted.as_ref().is_some_and(is_unknown)

@@ -29,14 +29,12 @@ pub struct SourceContact {
     /// Time since which the receiver has been trying to connect. Kept if the receiver gives up.
     pub trying_since: Option<Mono>,
     /// Whether the probe at `heard_at` showed new transactions and no new heartbeat. The source was then taking writes.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub busy: bool,
 }
 
 impl SourceContact {
     /// Returns the state of every channel in the observation `now`. `known` is the state as of the observation `last`.
-    #[must_use]
     pub fn all(
         known: &BTreeMap<String, Self>,
         last: Option<&Observation>,
@@ -53,7 +51,6 @@ impl SourceContact {
 
     /// Returns the channel's state after a probe at `at`. `before` holds the time, the channel and the state of the
     /// previous probe.
-    #[must_use]
     pub fn fold(before: Option<(Mono, &Channel, Self)>, now: &Channel, at: Mono) -> Self {
         match before.filter(|(_, old, _)| same_source(old, now)) {
             None => Self::first(now, at),
@@ -101,14 +98,12 @@ fn same_source(old: &Channel, now: &Channel) -> bool {
 
 /// Returns whether a receiver's error is a connection failure, as opposed to a rejection by the source. The numbers are
 /// client errors and `ER_NET_*` from the MySQL error reference.
-#[must_use]
 pub fn no_connection(error: &ThreadError) -> bool {
     matches!(error.code, 2001..=2006 | 2012 | 2013 | 2055 | 1158..=1161)
 }
 
 /// Returns whether a probe at `at` shows a receiver that still cannot connect, although it must have retried at least
 /// once after `since`.
-#[must_use]
 pub fn failed_again(channel: &Channel, at: Mono, since: Mono, slack_ms: u64) -> bool {
     let retry_ms = channel.connect_retry_s.saturating_mul(1000).saturating_add(slack_ms);
     let cannot = channel.receiver_error.as_ref().is_some_and(no_connection);

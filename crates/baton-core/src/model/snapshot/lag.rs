@@ -33,13 +33,11 @@ impl Lag {
     }
 
     /// Returns a lower bound of the recent lag, in milliseconds.
-    #[must_use]
     pub fn ms(&self) -> u64 {
         self.lacked_ms.0.max(self.lacked_ms.1)
     }
 
     /// Checks whether the replica, whose latest probe is `seen`, has not even received old transactions.
-    #[must_use]
     pub fn is_stalled(&self, seen: &Observation) -> bool {
         self.lacked_ms.0 >= STALLED_MS && !seen.total().contains(&self.batch)
     }

@@ -115,7 +115,6 @@ fn lost_on_mariadb(before: Option<&Observation>, now: &Observation) -> bool {
 
 impl LostTransactions {
     /// Returns the server's unrecovered loss of transactions after a new probe, or `None` if there is none.
-    #[must_use]
     pub fn fold(old: Option<Self>, before: Option<&Observation>, now: &Observation, outage: Outage) -> Option<Self> {
         if holds(Rule::LostProves) && lost(before, now, outage) {
             let acks = |seen: &Observation| seen.semi_sync.acknowledges();
@@ -140,7 +139,6 @@ impl LostTransactions {
     }
 
     /// Returns whether `all` contains every transaction that the server may have acknowledged and lost.
-    #[must_use]
     pub fn is_covered_by(&self, all: &GtidSet) -> bool {
         self.owed.as_ref().is_some_and(|owed| all.contains(owed))
     }

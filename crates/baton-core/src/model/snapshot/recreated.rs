@@ -5,7 +5,6 @@ use super::ServerState;
 
 impl ServerState {
     /// Merges this state from the server's old address with `here`, the newer state from its new address.
-    #[must_use]
     pub fn merge_recreated(mut self, here: Self) -> Self {
         // The pod was recreated, so count it as having been down even if no probe failed.
         (self.named, self.failure, self.mute_looks) = (here.named, None, self.mute_looks.max(1));

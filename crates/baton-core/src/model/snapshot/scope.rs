@@ -45,7 +45,6 @@ pub struct Scope {
     /// Replication accounts that some server accepts: the user, and whether the account is the Secret's.
     pub accepted_logins: BTreeSet<(String, bool)>,
     /// The address at which replicas reach a member, for the members that have one of their own.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub replication_addresses: BTreeMap<ServerAddr, ServerAddr>,
     /// The servers that Baton runs. Their managers report a power loss, so it need not be presumed.
@@ -58,7 +57,6 @@ pub struct Scope {
 
 impl Scope {
     /// Whether a channel of the server at `addr` is outside the cluster.
-    #[must_use]
     pub fn is_outside(&self, addr: &ServerAddr, name: &str, source: Option<&ServerAddr>) -> bool {
         let known = self.outside.get(addr).and_then(|channels| channels.get(name));
         known.is_some_and(|known| known.as_ref() == source) || source.is_some_and(|source| self.feeds.contains(source))
@@ -66,20 +64,17 @@ impl Scope {
 
     /// Whether the server at `addr` may have a channel from outside the cluster. A statement without `FOR CHANNEL`
     /// would affect that channel too.
-    #[must_use]
     pub fn may_have_outside(&self, addr: &ServerAddr) -> bool {
         self.outside.contains_key(addr) || !self.feeds.is_empty()
     }
 
     /// Whether this `MysqlCluster` should hold the named lock that marks it as the server's owner. It does not lock a
     /// multi-source replica, which may belong to two clusters.
-    #[must_use]
     pub fn locks(&self, addr: &ServerAddr) -> bool {
         self.owns && (self.primary.as_ref() == Some(addr) || !self.outside.contains_key(addr))
     }
 
     /// Returns the replication and binary log filters of a server that drop more than those that the cluster shares.
-    #[must_use]
     pub fn extra_filters(&self, seen: &Observation) -> Filters {
         seen.filters().beyond(&self.shared_filters.or(&self.presumed_filters))
     }
@@ -103,8 +98,6 @@ impl Scope {
     }
 
     /// Returns the address that a replica's channel to `member` must have.
-    #[doc(hidden)]
-    #[must_use]
     pub fn replication_address<'a>(&'a self, member: &'a ServerAddr) -> &'a ServerAddr {
         self.replication_addresses.get(member).unwrap_or(member)
     }
@@ -172,7 +165,6 @@ impl Scope {
 }
 
 /// Whether two DNS names differ at most by a search domain, as `db-0.db` and `db-0.db.shop.svc` do.
-#[must_use]
 pub fn is_same_dns_name(left: &str, right: &str) -> bool {
     let extends = |long: &str, short: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with('.'));
     left == right || extends(left, right) || extends(right, left)

@@ -55,7 +55,6 @@ impl Snapshot {
 
     /// Returns the server and connection ID if another `MysqlCluster` holds the named lock that marks ownership, on the
     /// primary or on one of its replicas.
-    #[must_use]
     pub fn other_owner(&self) -> Option<(&ServerAddr, u64)> {
         let members = self
             .servers

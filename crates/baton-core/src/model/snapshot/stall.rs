@@ -23,14 +23,12 @@ impl Stall {
 
     /// Returns whether the stall had lasted long enough at `at`, the end of the latest probe, to rule out merely slow
     /// commits.
-    #[must_use]
     pub fn is_sure(&self, at: Mono) -> bool {
         let needed_ms = if self.binlog_writes.is_some() { Self::TELL_MS } else { Self::BLIND_MS };
         at.since_ms(self.since) >= needed_ms
     }
 
     /// Updates the stall with a new probe of the server.
-    #[must_use]
     pub fn fold(old: Option<Self>, last: Option<&Observation>, now: &Observation) -> Option<Self> {
         let unchanged = last.is_some_and(|last| last.executed == now.executed);
         let before = old.filter(|_| unchanged);

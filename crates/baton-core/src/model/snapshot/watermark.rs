@@ -40,7 +40,6 @@ impl Watermark {
     }
 
     /// Checks whether a server has received all transactions of the watermark.
-    #[must_use]
     pub fn is_on(&self, seen: &Observation) -> bool {
         self.set.as_ref().is_some_and(|set| seen.total().contains(set))
     }
@@ -65,7 +64,6 @@ impl Checkpoints {
     }
 
     /// Returns what the server had ten seconds before its last response, or else at its first.
-    #[must_use]
     pub fn oldest(&self) -> Option<&GtidSet> {
         self.0.front().map(|(_, set)| set)
     }
@@ -76,7 +74,6 @@ impl Checkpoints {
     }
 
     /// Returns the newest set that the server had while it was writable.
-    #[must_use]
     pub fn newest(&self) -> Option<&GtidSet> {
         self.0.back().map(|(_, set)| set)
     }
@@ -84,7 +81,6 @@ impl Checkpoints {
 
 impl Snapshot {
     /// Returns the transactions of `primary` that are too old to be lost in a failover.
-    #[must_use]
     pub fn required_set(&self, primary: &ServerAddr) -> Option<&GtidSet> {
         self.servers.get(primary)?.checkpoints.oldest()
     }

@@ -67,7 +67,6 @@ pub struct Workload {
 impl Workload {
     /// Returns the outside channels and scheduled events to persist in the cluster's status, or `None` if the primary
     /// has neither.
-    #[must_use]
     pub fn recorded(&self) -> Option<Recorded> {
         let bounded = |names: &BTreeSet<EventName>| names.iter().take(RECORDED_EVENTS_MAX).cloned().collect();
         (!self.is_empty()).then(|| Recorded {
@@ -153,7 +152,6 @@ impl Workload {
 
 /// Returns the changes that give the replicated scheduled events of `primary` their `wanted` status, or `None` if no
 /// change is needed.
-#[must_use]
 pub fn events_to_restore(wanted: &Events, primary: &Observation) -> Option<Events> {
     let found = &primary.setup.events;
     let replicated = |names: &BTreeSet<EventName>| names.intersection(&found.replica_side_disabled).cloned().collect();
@@ -167,7 +165,6 @@ pub fn events_to_restore(wanted: &Events, primary: &Observation) -> Option<Event
 }
 
 /// Returns the server's replication channel from `source`, a server outside the cluster.
-#[must_use]
 pub fn feed<'a>(seen: &'a Observation, source: &ServerAddr) -> Option<&'a Channel> {
     seen.outside.channels.iter().find(|channel| channel.source.as_ref() == Some(source))
 }

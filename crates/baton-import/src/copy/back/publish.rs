@@ -80,7 +80,6 @@ impl Staged {
     }
 
     /// Checks whether [`Self::complete`] has anything to do.
-    #[must_use]
     pub fn is_published(&self) -> bool {
         self.swap.is_some()
     }
@@ -123,7 +122,6 @@ impl Staged {
     }
 
     /// Describes what the application had to do without after an interrupted swap, if anything.
-    #[must_use]
     pub fn lapse(&self) -> Option<String> {
         let names = Some(list(&self.lapsed)).filter(|names| !names.is_empty())?;
         Some(format!(

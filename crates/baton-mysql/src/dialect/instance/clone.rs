@@ -22,8 +22,6 @@ pub const PROGRESS: &str =
     "SELECT SUM(DATA), SUM(ESTIMATE), SUM(STATE = 'Completed') FROM performance_schema.clone_progress";
 
 /// Builds the query that returns a row if the connection `id` exists and has not logged in yet.
-#[doc(hidden)]
-#[must_use]
 pub fn is_logging_in(id: u32) -> String {
     format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND USER = 'unauthenticated user'")
 }

@@ -3,12 +3,10 @@
 use crate::dialect::{identifier, quote};
 
 /// Selects the state of InnoDB's load of the buffer pool.
-#[doc(hidden)]
 pub const BUFFER_POOL_LOAD: &str = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
     WHERE VARIABLE_NAME = 'Innodb_buffer_pool_load_status'";
 
 /// Saves the list of the buffer pool's pages in the background, unless the user has turned that off for shutdowns.
-#[doc(hidden)]
 pub const DUMP_BUFFER_POOL: &str =
     "SET GLOBAL innodb_buffer_pool_dump_now = @@global.innodb_buffer_pool_dump_at_shutdown";
 
@@ -35,7 +33,6 @@ pub const GTID_STATE: &str = "SELECT NOT @@global.read_only, @@global.server_uui
 pub const PURGED: &str = "SELECT @@global.gtid_purged";
 
 /// Selects the lines of the error log about crash recovery. They need `log_error_verbosity = 3`.
-#[doc(hidden)]
 pub const RECOVERY_LOG: &str =
     "SELECT DATA FROM performance_schema.error_log WHERE DATA LIKE 'Crash recovery finished in InnoDB engine%'";
 
@@ -45,7 +42,6 @@ pub const COMMITS_HANG: &str = "SELECT SUM(IF(VARIABLE_NAME LIKE '%sessions', VA
     WHERE VARIABLE_NAME IN ('Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_source_clients')";
 
 /// Selects the number of commits that wait for an ACK.
-#[doc(hidden)]
 pub const WAITING_COMMITS: &str = "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
     WHERE VARIABLE_NAME = 'Rpl_semi_sync_source_wait_sessions'";
 
@@ -67,7 +63,6 @@ pub const ACTIVE_PLUGINS: &str = "SELECT PLUGIN_NAME FROM information_schema.PLU
 pub const CLIENTS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads WHERE TYPE = 'FOREGROUND' \
     AND CONNECTION_TYPE IS NOT NULL AND PROCESSLIST_ID <> CONNECTION_ID()";
 /// Selects the number of logins and logouts of applications so far, and whether one of them has a statement or a transaction running.
-#[doc(hidden)]
 pub const READERS: &str = "SELECT (SELECT IFNULL(SUM(2 * TOTAL_CONNECTIONS - CURRENT_CONNECTIONS), 0) \
     FROM performance_schema.accounts WHERE USER NOT LIKE 'baton%' AND HOST <> 'localhost'), EXISTS (SELECT 1 FROM performance_schema.threads t \
     WHERE CONNECTION_TYPE IN ('TCP/IP', 'SSL/TLS') AND PROCESSLIST_USER NOT LIKE 'baton%' \

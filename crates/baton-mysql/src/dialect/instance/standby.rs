@@ -29,7 +29,6 @@ pub const SOURCE_STALLED: &str = "SELECT @@global.server_uuid, COUNT(*) > 0 FROM
 
 /// Selects the GTID of the transaction that a replica has applied last, and its original commit time in microseconds. Only
 /// its source's own transactions count: an adopted one has another time on the server that made it.
-#[doc(hidden)]
 pub const LAST_APPLIED: &str = "SELECT LAST_APPLIED_TRANSACTION, \
     CAST(UNIX_TIMESTAMP(LAST_APPLIED_TRANSACTION_ORIGINAL_COMMIT_TIMESTAMP) * 1000000 AS SIGNED) AS committed \
     FROM performance_schema.replication_applier_status_by_worker \

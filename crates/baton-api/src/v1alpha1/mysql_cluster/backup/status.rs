@@ -29,7 +29,6 @@ pub struct BackupStatus {
 
     /// Expected time for restoring the latest state to one running instance, rounded up, from the rates that backups have
     /// measured.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_restore_time: Option<Duration>,
 

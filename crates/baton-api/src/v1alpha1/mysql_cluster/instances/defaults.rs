@@ -22,13 +22,11 @@ pub const DEPENDENT: [(&str, &str); 6] = [
 impl MysqlClusterSpec {
     /// Checks whether Baton runs all servers of the cluster: the spec has `instances`, and neither `servers` nor
     /// `podSelector`.
-    #[must_use]
     pub fn has_only_instances(&self) -> bool {
         self.instances.is_some() && self.servers.is_empty() && self.pod_selector.is_none()
     }
 
     /// Returns the durability mode in effect. `Auto` changes no server while automatic failover is off.
-    #[must_use]
     pub fn durability_mode(&self) -> DurabilityMode {
         match (self.durability.mode, self.failover.mode) {
             (DurabilityMode::Auto, Mode::DetectOnly) => DurabilityMode::AsFound,
@@ -39,7 +37,6 @@ impl MysqlClusterSpec {
 
 impl MysqlCluster {
     /// Checks whether existing servers have settings that Baton must restore before the cluster is deleted.
-    #[must_use]
     pub fn has_changed_servers(&self) -> bool {
         let semi_sync = self.status.as_ref().and_then(|status| status.semi_sync.as_ref());
         semi_sync.is_some_and(SemiSyncStatus::has_changes) && !self.spec.has_only_instances()
@@ -47,7 +44,6 @@ impl MysqlCluster {
 
     /// Fills in the generated Secrets and the default Services of a cluster that has only instances. The result is for
     /// reading, and must not be written back.
-    #[must_use]
     pub fn with_generated_names(mut self) -> Self {
         let (name, spec) = (self.metadata.name.as_deref().unwrap_or_default(), &mut self.spec);
         if !spec.has_only_instances() {

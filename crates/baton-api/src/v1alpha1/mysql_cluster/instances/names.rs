@@ -13,74 +13,60 @@ pub const CONTAINER: &str = "mysql";
 /// Path, in the MySQL container, of an option file with which the `mysql` client connects through the socket.
 pub const CLIENT_OPTIONS: &str = "/run/baton/client.cnf";
 /// User name of the account in the Secret `NAME-admin`.
-#[doc(hidden)]
 pub const ADMINISTRATOR: &str = "baton_admin";
 /// Type of the condition that is true when all instances run and match the spec.
 pub const UP_TO_DATE: &str = "UpToDate";
 /// Type of the condition that is true when the loss of one node would neither stop writes nor lose a confirmed commit.
-#[doc(hidden)]
 pub const SURVIVES_NODE_LOSS: &str = "SurvivesNodeLoss";
 /// The same for one zone.
-#[doc(hidden)]
 pub const SURVIVES_ZONE_LOSS: &str = "SurvivesZoneLoss";
 /// Annotation on a `MysqlFailover`: the transactions that the rewind of its old primary has cut, and their export.
-#[doc(hidden)]
 pub const ANNOTATION_REWOUND: &str = "mysql.baton.dev/rewound";
 /// Annotation on a `MysqlFailover`: the time at which all instances worked again, which ends its cooldown.
-#[doc(hidden)]
 pub const ANNOTATION_HEALED_AT: &str = "mysql.baton.dev/healed-at";
 
 /// Returns the name of an instance, which is also that of its pod and its PersistentVolumeClaim.
-#[must_use]
 pub fn instance(cluster: &str, number: u32) -> String {
     format!("{cluster}-{number}")
 }
 
 /// Returns the number in the name of one of the cluster's instances.
-#[must_use]
 pub fn number(cluster: &str, name: &str) -> Option<u32> {
     let number = name.strip_prefix(cluster)?.strip_prefix('-')?.parse().ok()?;
     (instance(cluster, number) == name).then_some(number)
 }
 
 /// Returns the name of the headless Service that gives each instance a DNS name.
-#[must_use]
 pub fn instances_service(cluster: &str) -> String {
     format!("{cluster}-instances")
 }
 
 /// Returns the default name of the Service for reads. The Service for writes has the name of the cluster.
-#[must_use]
 pub fn replica_service(cluster: &str) -> String {
     format!("{cluster}-replicas")
 }
 
 /// Returns the name of the Secret with Baton's own account and the replication account.
-#[must_use]
 pub fn operator_secret(cluster: &str) -> String {
     format!("{cluster}-operator")
 }
 
 /// Returns the name of the Secret with the administrator's account.
-#[must_use]
 pub fn admin_secret(cluster: &str) -> String {
     format!("{cluster}-admin")
 }
 
 /// Returns the name of the Secret with the generated CA and its key.
-#[must_use]
 pub fn ca_secret(cluster: &str) -> String {
     format!("{cluster}-ca")
 }
 
 /// Returns the name of the Secret with the certificate that the servers use, and the CAs that clients must trust.
-#[must_use]
 pub fn server_secret(cluster: &str) -> String {
     format!("{cluster}-server-tls")
 }
 
 /// Returns the name of the Secret with which the operator and the instance managers authenticate each other.
-#[must_use]
 pub fn manager_secret(cluster: &str) -> String {
     format!("{cluster}-manager-tls")
 }

@@ -122,7 +122,6 @@ pub struct RolloutStatus {
 
     /// MySQL options that came with the data, from an import, a backup or a clone. spec.instances.config overrides those
     /// that can be changed.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub inherited_options: BTreeMap<String, String>,
 }
