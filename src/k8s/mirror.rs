@@ -17,7 +17,7 @@ type Key = (String, String);
 
 /// The objects of one watch.
 #[derive(Debug, Clone)]
-pub struct Mirror<K> {
+pub(crate) struct Mirror<K> {
     objects: BTreeMap<Key, K>,
     coming: Option<BTreeMap<Key, K>>,
     complete: bool,

@@ -51,11 +51,11 @@ impl Recoveries {
 }
 
 /// Receiver of the global recovery switch. The value is `None` until the ConfigMap has been read.
-pub type RecoverySwitchReceiver = watch::Receiver<Option<Recoveries>>;
+pub(crate) type RecoverySwitchReceiver = watch::Receiver<Option<Recoveries>>;
 
 /// Reads and writes the global recovery switch of one operator installation.
 #[derive(Clone)]
-pub struct Switch {
+pub(crate) struct Switch {
     api: Api<ConfigMap>,
     namespace: String,
     name: String,
@@ -124,7 +124,7 @@ impl Switch {
     }
 
     /// Returns the audit entries of the switch, oldest first. They are up to date only while `follow` is running.
-    pub fn audit_entries(&self) -> Vec<AuditEntry> {
+    pub(crate) fn audit_entries(&self) -> Vec<AuditEntry> {
         self.audit_entries.borrow().clone()
     }
 

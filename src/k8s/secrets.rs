@@ -177,7 +177,7 @@ impl Loaded {
     ///
     /// # Errors
     /// [`SecretError::NotText`].
-    pub fn text_opt(&self, key: &'static str) -> Result<Option<SecretString>, SecretError> {
+    pub(crate) fn text_opt(&self, key: &'static str) -> Result<Option<SecretString>, SecretError> {
         match self.text(key) {
             Ok(text) => Ok(Some(text)),
             Err(SecretError::NoKey { .. }) => Ok(None),

@@ -24,7 +24,7 @@ use tracing_subscriber::{
 use crate::core::report::printable;
 
 /// Maximum length of a log level string, in bytes.
-pub const LEVEL_LEN_MAX: usize = 1024;
+pub(crate) const LEVEL_LEN_MAX: usize = 1024;
 
 /// Log output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,7 +137,7 @@ impl<'writer> FormatFields<'writer> for EscapedFields {
 }
 
 /// Creates a subscriber that logs to `writer`, and the handle for changing its level.
-pub fn subscriber<W>(level: &Level, format: Format, writer: W) -> (impl Subscriber + Send + Sync, LevelControl)
+pub(crate) fn subscriber<W>(level: &Level, format: Format, writer: W) -> (impl Subscriber + Send + Sync, LevelControl)
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {

@@ -236,7 +236,7 @@ impl Metrics {
     }
 
     /// Counts a failed probe of a server in `cluster`.
-    pub fn probe_failed(&self, cluster: &ClusterKey, kind: FailureKind) {
+    pub(crate) fn probe_failed(&self, cluster: &ClusterKey, kind: FailureKind) {
         self.probe_failures.with(cluster, &[kind.reason()]).inc();
     }
 
@@ -275,7 +275,7 @@ impl Metrics {
     }
 
     /// Sets the expected duration of a failover of `cluster`, in seconds. `None` removes the series.
-    pub fn expected_failover(&self, cluster: &ClusterKey, seconds: Option<u64>) {
+    pub(crate) fn expected_failover(&self, cluster: &ClusterKey, seconds: Option<u64>) {
         match seconds {
             Some(seconds) => self.expected_failover.with(cluster, &[]).set(i64::try_from(seconds).unwrap_or(i64::MAX)),
             None => self.expected_failover.forget(cluster),
@@ -283,7 +283,7 @@ impl Metrics {
     }
 
     /// Sets the highest replica lag of `cluster`, in seconds. `None` means unknown and removes the series.
-    pub fn replica_lag(&self, cluster: &ClusterKey, lag_s: Option<u64>) {
+    pub(crate) fn replica_lag(&self, cluster: &ClusterKey, lag_s: Option<u64>) {
         match lag_s {
             Some(lag_s) => self.replica_lag.with(cluster, &[]).set(i64::try_from(lag_s).unwrap_or(i64::MAX)),
             None => self.replica_lag.forget(cluster),
@@ -306,12 +306,12 @@ impl Metrics {
     }
 
     /// Records the duration of an API server write for an object of `kind`.
-    pub fn api_write(&self, kind: &'static str, outcome: WriteOutcome, took_ms: u64) {
+    pub(crate) fn api_write(&self, kind: &'static str, outcome: WriteOutcome, took_ms: u64) {
         self.api_write.with_label_values(&[kind, outcome.label()]).observe(seconds(took_ms));
     }
 
     /// Counts a recovery trace that could not be delivered.
-    pub fn trace_lost(&self) {
+    pub(crate) fn trace_lost(&self) {
         self.traces_lost.inc();
     }
 

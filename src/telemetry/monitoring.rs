@@ -21,7 +21,7 @@ pub enum RenderError {
 }
 
 /// Default base URL of the runbook links: the `docs` directory of this repository.
-pub const RUNBOOKS: &str = "docs";
+pub(crate) const RUNBOOKS: &str = "docs";
 
 /// Expands the two abbreviations in the queries of alerts and panels.
 ///

@@ -24,7 +24,7 @@ const ERROR: u8 = 2;
 
 /// Finished recovery from which a trace is built.
 #[derive(Debug)]
-pub struct FinishedRecovery {
+pub(crate) struct FinishedRecovery {
     /// Cluster of the recovery.
     pub cluster: ClusterKey,
     /// UID of the MysqlFailover record.

@@ -12,7 +12,7 @@ use super::process::run;
 use crate::core::model::id::ServerAddr;
 
 /// The names of six of the launchers. The length is a part of the library's interface.
-pub const DRIVERS: [&str; 6] = ["connector-j", "go", "mysql2", "pymysql", "pdo", "mysql-client"];
+const DRIVERS: [&str; 6] = ["connector-j", "go", "mysql2", "pymysql", "pdo", "mysql-client"];
 const MORE_DRIVERS: [&str; 2] = ["mariadb-j", "sqlx"];
 
 /// The result of one client.

@@ -197,7 +197,7 @@ impl History {
     }
 
     /// Returns the highest recorded sequence number of each writer.
-    pub fn last_sent(&self) -> BTreeMap<u32, u64> {
+    pub(crate) fn last_sent(&self) -> BTreeMap<u32, u64> {
         let mut last = BTreeMap::new();
         for Attempt { row, .. } in &self.attempts {
             let seq: &mut u64 = last.entry(row.writer).or_default();

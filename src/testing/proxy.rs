@@ -44,7 +44,7 @@ impl Proxy {
     ///
     /// # Errors
     /// When HAProxy cannot be fetched or does not start.
-    pub async fn start_version(
+    pub(crate) async fn start_version(
         name: &str,
         servers: &[ServerAddr],
         checks: &str,

@@ -111,7 +111,7 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the file system cannot be created.
-    pub fn prepare_on_volume(
+    pub(crate) fn prepare_on_volume(
         series: Series,
         id: u32,
         addr: ServerAddr,
@@ -167,7 +167,7 @@ impl Server {
     }
 
     /// Makes the server use `clock`, effective from the next start.
-    pub fn set_clock(&mut self, clock: Clock) {
+    pub(crate) fn set_clock(&mut self, clock: Clock) {
         self.clock = Some(clock);
     }
 

@@ -200,7 +200,7 @@ fn header_value(credentials: &Credentials, name: &str) -> Result<String, String>
 
 /// Returns a short error message. The library's own message repeats the whole response, including parts of the request
 /// signature.
-pub fn short_message(error: &object_store::Error) -> String {
+pub(crate) fn short_message(error: &object_store::Error) -> String {
     let text = error.to_string();
     let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
     if let Some(code) = element("Code") {

@@ -45,7 +45,7 @@ impl FromStr for Named {
 }
 
 /// Splits a server address into its host and optional port.
-pub fn host_and_port(server: &str) -> (&str, Option<&str>) {
+pub(crate) fn host_and_port(server: &str) -> (&str, Option<&str>) {
     let host_alone = server.ends_with(']') || server.parse::<Ipv6Addr>().is_ok();
     server.rsplit_once(':').filter(|_| !host_alone).map_or((server, None), |(host, port)| (host, Some(port)))
 }
@@ -102,7 +102,7 @@ fn too_many(name: &str, count: usize) -> Option<String> {
 }
 
 /// Returns a default spec in which all failover modes are `DetectOnly`.
-pub fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
+pub(crate) fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
     let only = Mode::DetectOnly;
     let mut spec = MysqlClusterSpec::default();
     spec.credentials = Credentials { secret_name };

@@ -75,7 +75,7 @@ pub fn found(pattern: &str, text: &str) -> bool {
 }
 
 /// Compiles a regular expression and returns what its first capture group matches in `text`.
-pub fn first_group(pattern: &str, text: &str) -> Option<String> {
+fn first_group(pattern: &str, text: &str) -> Option<String> {
     captured(&compile(pattern, false).ok()?, text)
 }
 

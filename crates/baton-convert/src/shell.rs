@@ -5,7 +5,7 @@
 pub mod words;
 
 /// orchestrator's placeholders, each with the environment variable that has the same value.
-pub const TOKENS: &[(&str, &str)] = &[
+const TOKENS: &[(&str, &str)] = &[
     ("failureType", "ORC_FAILURE_TYPE"),
     ("instanceType", "ORC_INSTANCE_TYPE"),
     ("isMaster", "ORC_IS_MASTER"),

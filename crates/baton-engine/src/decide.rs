@@ -227,7 +227,7 @@ fn took_part_in_epoch(snapshot: &Snapshot, old: &ServerAddr, new: &ServerAddr, l
 /// and it could return writable. That ends when it replicates, another server has its address, or a user dismisses it.
 ///
 /// A deleted pod does not return at its address.
-pub fn is_watched(snapshot: &Snapshot, policy: &Policy, history: &History, addr: &ServerAddr) -> bool {
+pub(crate) fn is_watched(snapshot: &Snapshot, policy: &Policy, history: &History, addr: &ServerAddr) -> bool {
     let primary = snapshot.primary.as_ref().and_then(|primary| snapshot.last(primary));
     let is_same = |seen: &Observation| {
         let uuid = &seen.identity.uuid;

@@ -146,7 +146,7 @@ impl History {
 
 /// Returns the primary according to the newer of the status and the last MysqlFailover record. The record wins if the
 /// status still names the server that it replaced, because the executor may have died before the status was updated.
-pub fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<ServerAddr> {
+pub(crate) fn recorded_primary(desired: &Desired, last: Option<&Recovery>) -> Option<ServerAddr> {
     let replaced = |record: &&Recovery| {
         record.epoch >= desired.epoch && desired.primary.as_ref().is_none_or(|primary| *primary == record.old_primary)
     };

@@ -22,7 +22,7 @@ use baton_core::{
 };
 
 /// Driver of one running recovery.
-pub struct Runner<W> {
+pub(crate) struct Runner<W> {
     ports: Arc<W>,
     machine: Machine,
     in_flight: FuturesUnordered<BoxFuture<'static, Event>>,
@@ -81,12 +81,12 @@ impl<W: ClusterPorts> Runner<W> {
     }
 
     /// Blocks or allows the handover of the recovery to a Job. See [`Machine::block_handoff`].
-    pub fn block_delegation(&mut self, barred: bool) {
+    pub(crate) fn block_delegation(&mut self, barred: bool) {
         self.machine.block_handoff(barred);
     }
 
     /// Reports that probes show the current primary to have failed. See [`Machine::note_primary_dead`].
-    pub fn lose_primary(&mut self) {
+    pub(crate) fn lose_primary(&mut self) {
         self.machine.note_primary_dead();
     }
 
@@ -106,7 +106,7 @@ impl<W: ClusterPorts> Runner<W> {
     }
 
     /// Proceeds without servers that a user declared permanently gone. See [`Machine::declare_gone`].
-    pub fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
+    pub(crate) fn give_up_on(&mut self, gone: &[ServerAddr], snapshot: &Snapshot, policy: &Policy) -> bool {
         self.machine.declare_gone(gone, snapshot, policy)
     }
 
@@ -121,12 +121,12 @@ impl<W: ClusterPorts> Runner<W> {
     }
 
     /// Returns whether the recovery has gone too far to be undone or started over. See [`Machine::is_irreversible`].
-    pub fn left_halfway(&self) -> bool {
+    pub(crate) fn left_halfway(&self) -> bool {
         self.machine.is_irreversible()
     }
 
     /// Returns whether a handover to a Job was attempted with an unknown result. See [`Machine::may_be_handed_off`].
-    pub fn may_be_delegated(&self) -> bool {
+    pub(crate) fn may_be_delegated(&self) -> bool {
         self.machine.may_be_handed_off()
     }
 
@@ -155,7 +155,7 @@ impl<W: ClusterPorts> Runner<W> {
     ///
     /// # Errors
     /// See [`Self::feed`].
-    pub fn feed_probe(&mut self, addr: &ServerAddr, seen: &Observation) -> Result<(), NotLeading> {
+    pub(crate) fn feed_probe(&mut self, addr: &ServerAddr, seen: &Observation) -> Result<(), NotLeading> {
         let seen = Box::new(seen.clone());
         let old = *addr == self.record().old_primary && self.record().is_old(&seen);
         self.feed(if old { Event::OldAnswers(seen) } else { Event::Looked(addr.clone(), seen) })

@@ -37,7 +37,7 @@ use super::{
 use baton_core::model::{gtid::GtidSet, id::ServerAddr, observation::FailureKind, version::Flavor};
 
 /// First bytes of a binary log.
-pub const MAGIC: &[u8; 4] = b"\xfebin";
+const MAGIC: &[u8; 4] = b"\xfebin";
 /// Timeout for a response or for the next event, in milliseconds.
 const STEP_MS: u64 = 30_000;
 

@@ -41,14 +41,14 @@ pub(crate) const STARTED: &str = "SELECT CAST(UNIX_TIMESTAMP() - VARIABLE_VALUE 
 pub(crate) const CONNECTION_USE: [&str; 2] =
     ["SHOW GLOBAL VARIABLES LIKE 'max_connections'", "SHOW GLOBAL STATUS LIKE 'Threads_connected'"];
 /// Selects the CA file that the server uses to verify certificates.
-pub const SSL_CA: &str = "SELECT @@ssl_ca AS ssl_ca";
+pub(crate) const SSL_CA: &str = "SELECT @@ssl_ca AS ssl_ca";
 /// Stores the server's current time in the session, as the reference for statement deadlines. `SYSDATE` returns the
 /// time at which the statement executes, not the time at which it arrived.
 pub const MARK: &str = "SET @baton_mark = SYSDATE(6)";
 
 /// Builds a deadline guard: a statement that fails if more than `remaining_ms` have passed on the server's clock since
 /// [`MARK`]. The server then skips the remaining statements of the batch.
-pub fn deadline_guard(remaining_ms: u64) -> String {
+pub(crate) fn deadline_guard(remaining_ms: u64) -> String {
     format!(
         "SET @baton_late = IF(SYSDATE(6) < CAST(@baton_mark AS DATETIME(6)) + INTERVAL {} SECOND_MICROSECOND, 0, \
          (SELECT 1 UNION SELECT 2))",
@@ -57,12 +57,12 @@ pub fn deadline_guard(remaining_ms: u64) -> String {
 }
 
 /// MySQL error number with which [`deadline_guard`] fails ("Subquery returns more than 1 row").
-pub const TOO_LATE: u16 = 1242;
+pub(crate) const TOO_LATE: u16 = 1242;
 
 /// Starts a read-only transaction.
-pub const READ_ONLY_BEGIN: &str = "START TRANSACTION READ ONLY";
+pub(crate) const READ_ONLY_BEGIN: &str = "START TRANSACTION READ ONLY";
 /// Ends the read-only transaction.
-pub const READ_ONLY_END: &str = "ROLLBACK";
+pub(crate) const READ_ONLY_END: &str = "ROLLBACK";
 
 /// Sets every session variable that Baton's statements depend on, so that no global default or `init_connect` affects them.
 pub fn prepare(version: Version) -> String {
@@ -109,7 +109,7 @@ pub fn quote(text: &str) -> String {
 /// Checks whether a user-defined query is read-only. The read-only transaction around the query already rejects data
 /// changes. This check also rejects what a transaction does not prevent: changing settings, administrative statements,
 /// named locks and writing files.
-pub fn only_reads(query: &str) -> bool {
+pub(crate) fn only_reads(query: &str) -> bool {
     let mut words = query.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).filter(|word| !word.is_empty());
     let first = words.next().unwrap_or_default().to_ascii_uppercase();
     // A comment or other text before the first keyword could hide another statement.

@@ -19,7 +19,7 @@ pub const OLDEST: Version = Version::mysql(8, 0, 27);
 /// Timeout for connecting, and for a statement unless the caller sets another.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum packet size, in bytes.
-pub const PACKET_MAX: usize = 16 << 20;
+pub(crate) const PACKET_MAX: usize = 16 << 20;
 
 /// The name by which the manager's sessions identify themselves.
 const PROGRAM: &str = "baton/instance";

@@ -121,7 +121,7 @@ impl ProbeCache {
     }
 
     /// Returns the naming scheme of the server's semi-sync plugins, or `None` if no plugin is loaded.
-    pub fn semi_sync_naming(&self) -> Option<SemiSyncNaming> {
+    pub(crate) fn semi_sync_naming(&self) -> Option<SemiSyncNaming> {
         let has = |prefix: &str| self.semi_sync.iter().any(|(name, _)| name.starts_with(prefix));
         if has("rpl_semi_sync_source_") || has("rpl_semi_sync_replica_") {
             Some(SemiSyncNaming::SourceReplica)

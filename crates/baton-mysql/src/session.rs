@@ -297,7 +297,7 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::change`].
-    pub async fn change_with_grace(
+    pub(crate) async fn change_with_grace(
         &mut self,
         label: &str,
         text: &str,

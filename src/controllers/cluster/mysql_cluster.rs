@@ -141,7 +141,7 @@ impl Controller {
     }
 
     /// Sets whether the controller watches nodes. Without nodes, pods have no zone and no region.
-    pub fn with_nodes(self, nodes: bool) -> Self {
+    pub(crate) fn with_nodes(self, nodes: bool) -> Self {
         Self { nodes, ..self }
     }
 
@@ -151,7 +151,7 @@ impl Controller {
     }
 
     /// Sets the channel that carries the global switch for automatic recoveries. Without it, recoveries are enabled.
-    pub fn with_switch(self, switch: RecoverySwitchReceiver) -> Self {
+    pub(crate) fn with_switch(self, switch: RecoverySwitchReceiver) -> Self {
         Self { switch, ..self }
     }
 
@@ -181,7 +181,7 @@ impl Controller {
     }
 
     /// Makes the cluster's reconciler read its Secrets immediately. Called when a server rejects the credentials.
-    pub fn reread_secrets(&self, key: &ClusterKey) {
+    pub(crate) fn reread_secrets(&self, key: &ClusterKey) {
         // Sending fails only if no reconciler is running, and then there are no Secrets to read.
         drop(self.reread.send(key.clone()));
     }

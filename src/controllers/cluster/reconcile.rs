@@ -146,7 +146,7 @@ impl Fingerprint {
 }
 
 /// The task that reconciles one `MysqlCluster`.
-pub struct Reconciler {
+pub(crate) struct Reconciler {
     client: Client,
     secrets_api: Api<Secret>,
     key: ClusterKey,

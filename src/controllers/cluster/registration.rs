@@ -13,7 +13,7 @@ use crate::{
 ///
 /// Servers with a registered downtime or maintenance are put under maintenance, and registered promotion rules are
 /// added. If recoveries are disabled globally, the cluster is paused.
-pub fn merge_registration(
+pub(crate) fn merge_registration(
     mut desired: Desired,
     registered: &MysqlRegistrationSpec,
     recoveries: &Recoveries,

@@ -75,7 +75,7 @@ impl StatusInput {
     /// Returns the fields whose changes must be written without the usual delay: the primary, the epoch, writability,
     /// the start or end of a recovery, and a problem with the spec. Intermediate phases are left out, because the
     /// `MysqlFailover` record reports them.
-    pub fn urgent_part(&self) -> impl PartialEq + use<> {
+    pub(crate) fn urgent_part(&self) -> impl PartialEq + use<> {
         let view = self.view.as_ref();
         let recovery = self.last_failover.as_ref().map(|last| (last.record.clone(), is_finished(last)));
         (
@@ -88,13 +88,13 @@ impl StatusInput {
 
     /// Checks whether a recovery is running according to the engine or to its `MysqlFailover` record. Either of the two
     /// can show it first.
-    pub fn is_recovering(&self) -> bool {
+    pub(crate) fn is_recovering(&self) -> bool {
         let recovering = self.view.as_ref().is_some_and(|view| view.recovering.is_some());
         recovering || self.last_failover.as_ref().is_some_and(|last| !is_finished(last))
     }
 
     /// Checks whether the primary is unreachable and no failover has started yet.
-    pub fn primary_unreachable(&self) -> bool {
+    pub(crate) fn primary_unreachable(&self) -> bool {
         self.view.as_ref().is_some_and(|view| Reason::Unreachable.is(view.writable.reason))
     }
 

@@ -107,7 +107,7 @@ impl StatusWriter {
     }
 
     /// Overrides the minimum time between two ordinary writes.
-    pub fn with_pace(mut self, pace: Duration) -> Self {
+    fn with_pace(mut self, pace: Duration) -> Self {
         self.pace = pace;
         self
     }

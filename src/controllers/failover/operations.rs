@@ -43,7 +43,7 @@ fn is_finished(object: &MysqlOperation) -> bool {
 }
 
 /// Returns the finished operations of `cluster`, each with its conditions.
-pub fn finished_operations<'a>(
+pub(crate) fn finished_operations<'a>(
     operations: &'a [MysqlOperation],
     cluster: &str,
 ) -> Vec<(&'a MysqlOperation, &'a [Condition])> {

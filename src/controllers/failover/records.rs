@@ -127,7 +127,7 @@ impl Records {
     }
 
     /// Overrides the deadline for each API call.
-    pub fn with_budget(mut self, budget: Duration) -> Self {
+    fn with_budget(mut self, budget: Duration) -> Self {
         self.budget = budget;
         self
     }

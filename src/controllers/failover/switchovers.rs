@@ -62,7 +62,7 @@ const RECENT_COUNT: usize = 5;
 const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Checks whether a pod's labels request a switchover when the pod is deleted while it is the primary.
-pub fn switches_over_on_deletion(labels: &BTreeMap<String, String>) -> bool {
+pub(crate) fn switches_over_on_deletion(labels: &BTreeMap<String, String>) -> bool {
     labels.get(LABEL_ON_DELETION).is_some_and(|value| value == "SwitchOver")
 }
 
@@ -86,7 +86,7 @@ pub fn requests(
 }
 
 /// Returns the finished switchovers of `cluster`, each with its conditions.
-pub fn finished_switchovers<'a>(
+pub(crate) fn finished_switchovers<'a>(
     switchovers: &'a [MysqlSwitchover],
     cluster: &str,
 ) -> Vec<(&'a MysqlSwitchover, &'a [Condition])> {
@@ -111,7 +111,7 @@ pub struct Refused {
 
 /// Returns the recently refused switchovers of `cluster` whose `PostUnsuccessfulFailover` hooks have not run. Dry runs
 /// are excluded.
-pub fn refusals_awaiting_hooks(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
+pub(crate) fn refusals_awaiting_hooks(switchovers: &[MysqlSwitchover], cluster: &str, now: Timestamp) -> Vec<Refused> {
     let refused = |object: &MysqlSwitchover| {
         let status = object.status.as_ref().filter(|status| status.phase == Some(SwitchoverPhase::Refused))?;
         let ended = status.conditions.iter().find(|condition| condition.type_ == "Stalled")?.last_transition_time.0;
@@ -303,7 +303,7 @@ impl Switchovers {
     ///
     /// # Errors
     /// [`CallError`]. The object may still have been created.
-    pub async fn before_deletion(
+    async fn before_deletion(
         &self,
         cluster: &ClusterKey,
         uid: &str,
@@ -385,7 +385,7 @@ impl Switchovers {
     /// # Errors
     /// [`JournalError::Lost`] if the switchover was deleted. [`JournalError::Unavailable`] if it is unknown whether the
     /// write took effect.
-    pub async fn save_hook_runs(&self, switchover: &Switchover, runs: &[HookRunState]) -> Result<(), JournalError> {
+    pub(crate) async fn save_hook_runs(&self, switchover: &Switchover, runs: &[HookRunState]) -> Result<(), JournalError> {
         self.change(&switchover.name, &switchover.uid, |object| {
             let mut status = object.status.clone().unwrap_or_default();
             for run in runs.iter().map(status_of) {

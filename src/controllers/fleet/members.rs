@@ -289,7 +289,7 @@ impl Members {
 }
 
 /// Returns the first field of `template` that only the inventory may determine.
-pub fn inventory_field_in(template: &Map<String, Value>) -> Option<&'static str> {
+pub(crate) fn inventory_field_in(template: &Map<String, Value>) -> Option<&'static str> {
     INVENTORY_FIELDS.into_iter().find(|field| template.contains_key(*field))
 }
 

@@ -144,7 +144,7 @@ impl Fleet {
     }
 
     /// Checks whether `other` has the same spec.
-    pub fn has_same_spec(&self, other: &Self) -> bool {
+    fn has_same_spec(&self, other: &Self) -> bool {
         self.object.spec == other.object.spec
     }
 
@@ -272,7 +272,7 @@ impl SyncResult {
 
 /// API access to the `MysqlFleet` objects of the watched namespaces.
 #[derive(Clone)]
-pub struct Fleets {
+pub(crate) struct Fleets {
     apis: Vec<Api<FleetObject>>,
     client: Client,
 }

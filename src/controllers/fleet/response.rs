@@ -11,7 +11,7 @@ use super::{
 use crate::core::fleet::{Inventory, Reader, column};
 
 /// Maximum size of a response, in bytes.
-pub const RESPONSE_MAX: usize = 16 << 20;
+pub(crate) const RESPONSE_MAX: usize = 16 << 20;
 /// Maximum number of columns in a row. MySQL has the same limit.
 const COLUMNS_MAX: usize = 4096;
 

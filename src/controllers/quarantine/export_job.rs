@@ -121,7 +121,7 @@ pub fn settings_of(spec: &MysqlClusterSpec, pods: &BTreeMap<ServerAddr, PodServe
 }
 
 /// Returns the servers whose export has succeeded according to the status, with the name of each export Job.
-pub fn exported_servers(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
+pub(crate) fn exported_servers(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, String> {
     let saved = status.quarantined.iter().filter_map(|entry| {
         let export = entry.export.as_ref().filter(|export| export.state == ExportState::Succeeded)?;
         Some((entry.address.parse().ok()?, export.job.clone()))

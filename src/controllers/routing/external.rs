@@ -18,7 +18,7 @@ const REREAD_TIMEOUT: Duration = Duration::from_millis(300);
 /// Reads the Secret of an external route. The last copy is cached and used while the API server is unavailable, so that
 /// a failover does not depend on this read.
 #[derive(Debug)]
-pub struct RouteSecret {
+pub(crate) struct RouteSecret {
     api: Api<Secret>,
     cached: Option<Loaded>,
 }

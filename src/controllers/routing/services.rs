@@ -171,7 +171,7 @@ impl Routing {
 
     /// Replaces the set of servers whose pods are being deleted. The next [`Self::publish`] marks such a server's
     /// endpoint as terminating.
-    pub fn set_leaving(&self, servers: impl IntoIterator<Item = ServerAddr>) {
+    fn set_leaving(&self, servers: impl IntoIterator<Item = ServerAddr>) {
         *self.leaving() = servers.into_iter().collect();
     }
 
@@ -265,7 +265,7 @@ impl Routing {
     ///
     /// # Errors
     /// As [`Self::publish`].
-    pub async fn publish_if(
+    pub(crate) async fn publish_if(
         &self,
         primary: Option<&ServerAddr>,
         is_current: impl Fn() -> bool + Send,

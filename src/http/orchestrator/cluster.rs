@@ -74,7 +74,7 @@ impl From<Option<&ServerAddr>> for Key {
 
 /// The way in which a full name matches a cluster, from the strongest match to the weakest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NameMatch {
+pub(crate) enum NameMatch {
     /// The name is `namespace:name` or `namespace/name` of the MysqlCluster, which is unique.
     Key,
     /// The name is the cluster's configured name, as opposed to an alias or a server address.
@@ -163,7 +163,7 @@ impl Cluster {
     }
 
     /// Returns a server's downtime or maintenance entry from the `MysqlRegistration`, or else from `spec.maintenance`.
-    pub fn maintenance_window(&self, addr: &ServerAddr) -> Option<MaintenanceWindow> {
+    pub(crate) fn maintenance_window(&self, addr: &ServerAddr) -> Option<MaintenanceWindow> {
         let server = addr.to_string();
         let mut registered = self.registered.downtimes.iter().chain(&self.registered.maintenance);
         if let Some(window) = registered.find(|window| window.server == server) {

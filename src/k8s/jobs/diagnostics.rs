@@ -21,7 +21,7 @@ const LOG_MAX: (i64, i64) = (10, 262_144);
 
 /// Result of the newest pod of a Job.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PodResult {
+pub(crate) struct PodResult {
     /// The pod has succeeded. The Job's status shows that about a second later.
     pub succeeded: bool,
     /// The pod's termination message if it wrote one, otherwise the reason why it failed or does not start.
@@ -42,7 +42,7 @@ impl Jobs {
     /// last reason why one could not be created, however old that is. Returns `None` if neither is available.
     ///
     /// Pods are selected by the Job's UID, because its name is predictable and any pod could be labeled with it.
-    pub async fn pod_result(&self, namespace: &str, uid: &str) -> Option<Result<PodResult, String>> {
+    pub(crate) async fn pod_result(&self, namespace: &str, uid: &str) -> Option<Result<PodResult, String>> {
         Some(self.newest_pod(namespace, uid).await?.map(|pod| pod_result(&pod)))
     }
 

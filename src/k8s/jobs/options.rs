@@ -64,7 +64,7 @@ impl Eq for PodOptions {}
 impl PodOptions {
     /// Leaves the uid and groups of Job pods to OpenShift if `operator_uid` was assigned by it and no security context
     /// is configured. The operator's own uid cannot be copied, because each namespace has a different range.
-    pub fn for_operator_uid(mut self, operator_uid: Option<u32>) -> Self {
+    pub(crate) fn for_operator_uid(mut self, operator_uid: Option<u32>) -> Self {
         if operator_uid.is_some_and(|uid| uid >= OPENSHIFT_UID_MIN) {
             self.security_context.get_or_insert_default();
         }

@@ -85,7 +85,7 @@ pub fn secret(name: &str, of: &str, key: &str) -> EnvVar {
 }
 
 /// Builds an environment variable that is read from `key` of the Secret `of`, and is unset if that key is missing.
-pub fn optional_secret(name: &str, of: &str, key: &str) -> EnvVar {
+pub(crate) fn optional_secret(name: &str, of: &str, key: &str) -> EnvVar {
     let mut variable = secret(name, of, key);
     let selector = variable.value_from.as_mut().and_then(|source| source.secret_key_ref.as_mut());
     selector.into_iter().for_each(|selector| selector.optional = Some(true));
@@ -109,7 +109,7 @@ pub fn of(setup: &Setup, program: &Program) -> PodSpec {
 }
 
 /// Returns a pod security context that meets the "restricted" Pod Security Standard.
-pub fn restricted_pod_context() -> PodSecurityContext {
+pub(crate) fn restricted_pod_context() -> PodSecurityContext {
     PodSecurityContext {
         run_as_non_root: Some(true),
         run_as_user: Some(USER),
@@ -121,7 +121,7 @@ pub fn restricted_pod_context() -> PodSecurityContext {
 }
 
 /// Returns a container security context that meets the "restricted" Pod Security Standard.
-pub fn restricted_container_context() -> SecurityContext {
+pub(crate) fn restricted_container_context() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         capabilities: Some(Capabilities { drop: Some(vec!["ALL".to_owned()]), add: None }),
@@ -187,7 +187,7 @@ pub fn mount(name: &str, path: &str, writable: bool) -> VolumeMount {
 }
 
 /// Builds a volume that exposes the keys of the Secret `of`.
-pub fn secret_volume(name: &str, of: &str) -> Volume {
+pub(crate) fn secret_volume(name: &str, of: &str) -> Volume {
     let source = SecretVolumeSource { secret_name: Some(of.to_owned()), ..SecretVolumeSource::default() };
     Volume { name: name.to_owned(), secret: Some(source), ..Volume::default() }
 }

@@ -13,7 +13,7 @@ use crate::{
 
 /// The list of analyses (detected problems) of a cluster changed.
 #[derive(Debug, Clone, Copy)]
-pub struct AnalysisChanged<'a> {
+pub(crate) struct AnalysisChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Current epoch of the cluster.

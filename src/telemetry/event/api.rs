@@ -7,7 +7,7 @@ use crate::telemetry::{
 
 /// A write to the API server succeeded or failed.
 #[derive(Debug, Clone, Copy)]
-pub struct ApiWritten<'a> {
+pub(crate) struct ApiWritten<'a> {
     /// Kind of the object. It is a metric label, so it comes from a fixed set.
     pub kind: &'static str,
     /// Object as `namespace/name`.

@@ -10,7 +10,7 @@ use crate::{
 
 /// The backup controller observed a cluster. Emitting this event sets gauges and logs nothing.
 #[derive(Debug, Clone, Copy)]
-pub struct BackupsObserved<'a> {
+pub(crate) struct BackupsObserved<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Reason of the `BackedUp` condition, if it is false.
@@ -46,7 +46,7 @@ impl Event for RestoreEstimated<'_> {
 
 /// This operator replica no longer backs up a cluster. Emitting this event removes the metric series.
 #[derive(Debug, Clone, Copy)]
-pub struct BackupsForgotten<'a> {
+pub(crate) struct BackupsForgotten<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
 }
@@ -59,7 +59,7 @@ impl Event for BackupsForgotten<'_> {
 
 /// A backup has succeeded or failed.
 #[derive(Debug, Clone, Copy)]
-pub struct BackupFinished<'a> {
+pub(crate) struct BackupFinished<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the `MysqlBackup`.
@@ -89,7 +89,7 @@ impl Event for BackupFinished<'_> {
 
 /// The `Archiving` condition has become false, or has another reason.
 #[derive(Debug, Clone, Copy)]
-pub struct ArchiveProblem<'a> {
+pub(crate) struct ArchiveProblem<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Reason of the condition.

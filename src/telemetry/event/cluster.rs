@@ -10,7 +10,7 @@ use crate::{
 
 /// The operator accepted a `MysqlCluster` and started its engine.
 #[derive(Debug, Clone, Copy)]
-pub struct ClusterAccepted<'a> {
+pub(crate) struct ClusterAccepted<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Number of servers or pods that the spec names.
@@ -27,7 +27,7 @@ impl Event for ClusterAccepted<'_> {
 
 /// A `MysqlCluster` cannot be managed in its current form. The reasons `Creating` and `Stopped` are not errors.
 #[derive(Debug, Clone, Copy)]
-pub struct InvalidCluster<'a> {
+pub(crate) struct InvalidCluster<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Reason of the `Stalled` condition.
@@ -59,7 +59,7 @@ impl Event for InvalidCluster<'_> {
 /// The operator's summary of a cluster's state (`ClusterView`) changed. The `MysqlCluster` status is written from that
 /// summary.
 #[derive(Debug, Clone, Copy)]
-pub struct ClusterViewChanged<'a> {
+pub(crate) struct ClusterViewChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Current summary of the cluster's state.
@@ -114,7 +114,7 @@ fn has_dead_primary(view: &ClusterView) -> bool {
 
 /// A `MysqlCluster` was deleted. Emitting this event removes its metric series.
 #[derive(Debug, Clone, Copy)]
-pub struct ClusterRemoved<'a> {
+pub(crate) struct ClusterRemoved<'a> {
     /// Namespace and name of the deleted `MysqlCluster`.
     pub cluster: &'a ClusterKey,
 }
@@ -129,7 +129,7 @@ impl Event for ClusterRemoved<'_> {
 
 /// Other operator replicas monitor a cluster. Emitting this event removes its metric series from this one.
 #[derive(Debug, Clone, Copy)]
-pub struct ClusterMoved<'a> {
+pub(crate) struct ClusterMoved<'a> {
     /// Namespace and name of the `MysqlCluster`.
     pub cluster: &'a ClusterKey,
 }

@@ -10,7 +10,7 @@ use crate::{
 
 /// A hook run succeeded or failed.
 #[derive(Debug, Clone, Copy)]
-pub struct HookEnded<'a> {
+pub(crate) struct HookEnded<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the MysqlFailover record that triggered the hook. Empty for a hook event that has no such record.

@@ -18,7 +18,7 @@ pub(super) fn is_inactive(reason: &str) -> bool {
 
 /// The instance controller observed the instances of a cluster. Emitting this event sets gauges and logs nothing.
 #[derive(Debug, Clone, Copy)]
-pub struct InstancesObserved<'a> {
+pub(crate) struct InstancesObserved<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Value of `spec.instances.count`.
@@ -41,7 +41,7 @@ pub struct InstancesObserved<'a> {
 
 /// Measurements of one instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InstanceSample {
+pub(crate) struct InstanceSample {
     /// Name of the instance.
     pub name: String,
     /// Size and free space of its volume, if known.
@@ -73,7 +73,7 @@ impl Event for NodeLossPredicted<'_> {
 /// This operator replica no longer runs the instances of a cluster, because the cluster was deleted or the replica lost
 /// leadership. Emitting this event removes their metric series.
 #[derive(Debug, Clone, Copy)]
-pub struct InstancesForgotten<'a> {
+pub(crate) struct InstancesForgotten<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
 }
@@ -86,7 +86,7 @@ impl Event for InstancesForgotten<'_> {
 
 /// The instance controller acted on an instance.
 #[derive(Debug, Clone, Copy)]
-pub struct InstanceStep<'a> {
+pub(crate) struct InstanceStep<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the instance.
@@ -140,7 +140,7 @@ impl Event for InstanceNotice<'_> {
 
 /// A problem keeps the instances of a cluster from matching the spec.
 #[derive(Debug, Clone, Copy)]
-pub struct InstancesBlocked<'a> {
+pub(crate) struct InstancesBlocked<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Reason of the `UpToDate` condition.

@@ -7,7 +7,7 @@ use crate::telemetry::{
 
 /// This process became the leader.
 #[derive(Debug, Clone, Copy)]
-pub struct LeadershipGained<'a> {
+pub(crate) struct LeadershipGained<'a> {
     /// Identity of this process as the holder of the leader Lease.
     pub identity: &'a str,
     /// Lease as `namespace/name`.
@@ -24,7 +24,7 @@ impl Event for LeadershipGained<'_> {
 
 /// This process is no longer the leader.
 #[derive(Debug, Clone, Copy)]
-pub struct LeadershipLost<'a> {
+pub(crate) struct LeadershipLost<'a> {
     /// Identity of this process as the former holder of the leader Lease.
     pub identity: &'a str,
     /// Lease as `namespace/name`.
@@ -43,7 +43,7 @@ impl Event for LeadershipLost<'_> {
 
 /// A write of the Lease succeeded or failed.
 #[derive(Debug, Clone, Copy)]
-pub struct LeaseWritten<'a> {
+pub(crate) struct LeaseWritten<'a> {
     /// Lease as `namespace/name`.
     pub lease: &'a str,
     /// Outcome of the Lease write.

@@ -30,7 +30,7 @@ impl Event for Probed<'_> {
 
 /// A probe failed.
 #[derive(Debug, Clone, Copy)]
-pub struct ProbeFailed<'a> {
+pub(crate) struct ProbeFailed<'a> {
     /// Cluster of the server.
     pub cluster: &'a ClusterKey,
     /// Probed server.
@@ -56,7 +56,7 @@ impl Event for ProbeFailed<'_> {
 
 /// A server responds again after failed probes.
 #[derive(Debug, Clone, Copy)]
-pub struct ServerBack<'a> {
+pub(crate) struct ServerBack<'a> {
     /// Cluster of the server.
     pub cluster: &'a ClusterKey,
     /// Probed server.

@@ -24,7 +24,7 @@ impl Event for Started<'_> {
 
 /// An HTTP server of the operator started listening.
 #[derive(Debug, Clone, Copy)]
-pub struct Listening {
+pub(crate) struct Listening {
     /// Description of the endpoints, for the log line.
     pub what: &'static str,
     /// Listen address.
@@ -40,7 +40,7 @@ impl Event for Listening {
 
 /// A stage of the operator's shutdown finished or timed out.
 #[derive(Debug, Clone, Copy)]
-pub struct StageStopped {
+pub(crate) struct StageStopped {
     /// Name of the shutdown stage.
     pub stage: &'static str,
     /// Duration of the shutdown stage, in milliseconds.

@@ -13,7 +13,7 @@ use crate::{
 
 /// The list of quarantined servers changed.
 #[derive(Debug, Clone, Copy)]
-pub struct QuarantineChanged<'a> {
+pub(crate) struct QuarantineChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Quarantined servers before the change.

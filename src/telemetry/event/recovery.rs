@@ -14,7 +14,7 @@ use crate::{
 
 /// A recovery entered a phase.
 #[derive(Debug, Clone, Copy)]
-pub struct RecoveryPhase<'a> {
+pub(crate) struct RecoveryPhase<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the MysqlFailover record.
@@ -146,7 +146,7 @@ impl Event for RecoveryPhase<'_> {
 
 /// A recovery executed a step on a server.
 #[derive(Debug, Clone, Copy)]
-pub struct StepTaken<'a> {
+pub(crate) struct StepTaken<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the MysqlFailover record.
@@ -179,7 +179,7 @@ impl Event for StepTaken<'_> {
 
 /// The operator took over a recovery that it had delegated to a Job.
 #[derive(Debug, Clone, Copy)]
-pub struct JobTakenOver<'a> {
+pub(crate) struct JobTakenOver<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the MysqlFailover record.

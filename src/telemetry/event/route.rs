@@ -12,7 +12,7 @@ use crate::{
 
 /// An update of a DNS name, a proxy, Consul keys or the replica Service succeeded or failed.
 #[derive(Debug, Clone, Copy)]
-pub struct RouteChanged<'a> {
+pub(crate) struct RouteChanged<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Display name of the DNS name, proxy, Consul keys or Service that was updated.

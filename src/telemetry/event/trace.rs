@@ -7,7 +7,7 @@ use crate::{
 
 /// The trace of a recovery was dropped without reaching the collector.
 #[derive(Debug, Clone, Copy)]
-pub struct TraceLost<'a> {
+pub(crate) struct TraceLost<'a> {
     /// Affected cluster.
     pub cluster: &'a ClusterKey,
     /// Name of the MysqlFailover record, which holds the same information as the trace.

@@ -97,7 +97,7 @@ impl Metrics {
     ///
     /// # Errors
     /// [`MetricsError`] if it is called twice.
-    pub fn export_health(&self, clusters: Clusters) -> Result<(), MetricsError> {
+    pub(crate) fn export_health(&self, clusters: Clusters) -> Result<(), MetricsError> {
         let collector = HealthCollector { described: family()?, clusters, renderers: self.renderers.clone() };
         Ok(self.registry.register(Box::new(collector))?)
     }

@@ -56,13 +56,13 @@ impl Metrics {
     }
 
     /// Sets whether this process leads `cluster`. The alerts ignore the observations of the other replicas.
-    pub fn leads_cluster(&self, cluster: &ClusterKey, leads: bool) {
+    pub(crate) fn leads_cluster(&self, cluster: &ClusterKey, leads: bool) {
         self.leadership.clusters.with(cluster, &[]).set(i64::from(leads));
     }
 
     /// Records the duration of a Lease write. If the write was applied, its start time `at_unix_ms` becomes the time of
     /// the last renewal.
-    pub fn lease_renewal(&self, outcome: WriteOutcome, took_ms: u64, at_unix_ms: u64) {
+    pub(crate) fn lease_renewal(&self, outcome: WriteOutcome, took_ms: u64, at_unix_ms: u64) {
         self.leadership.lease_renewal.with_label_values(&[outcome.label()]).observe(seconds(took_ms));
         if outcome == WriteOutcome::Applied {
             self.leadership.lease_renewed.set(seconds(at_unix_ms));

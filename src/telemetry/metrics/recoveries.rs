@@ -45,7 +45,7 @@ impl RecoveryMetrics {
 
 impl Metrics {
     /// Records the durations of the steps of a finished recovery, and of the phases that it has completed.
-    pub fn recovery_durations(&self, recovery: &Recovery) {
+    pub(crate) fn recovery_durations(&self, recovery: &Recovery) {
         let Timings { detected, recorded, fenced, chosen, writable, completed, .. } = recovery.timings;
         // A relocation makes no server writable.
         let ends =

@@ -42,7 +42,7 @@ pub fn problems(status: &MysqlClusterStatus, server: &ServerStatus) -> String {
 }
 
 /// Describes a quarantined server's errant transactions, for example `3 errant transactions`.
-pub fn errant_summary(one: &QuarantineStatus) -> String {
+pub(crate) fn errant_summary(one: &QuarantineStatus) -> String {
     match one.extra.as_ref().map(|extra| extra.count) {
         Some(1) => "1 errant transaction".to_owned(),
         Some(count) => format!("{count} errant transactions"),

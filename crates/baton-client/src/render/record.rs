@@ -149,7 +149,7 @@ fn promoted(record: &MysqlFailover, status: &MysqlFailoverStatus) -> String {
 }
 
 /// Returns a short description of a recovery phase.
-pub fn phase_description(phase: FailoverPhase) -> &'static str {
+pub(crate) fn phase_description(phase: FailoverPhase) -> &'static str {
     match phase {
         FailoverPhase::Pending => "starting",
         FailoverPhase::Fencing => "fencing the old primary",
@@ -194,7 +194,7 @@ pub fn candidate_result(candidate: &CandidateStatus) -> String {
 }
 
 /// Describes the predicted verdict on a promotion candidate, for example `would be chosen`.
-pub fn candidate_prediction(candidate: &CandidateRecord) -> &'static str {
+fn candidate_prediction(candidate: &CandidateRecord) -> &'static str {
     match candidate.verdict {
         Verdict::Chosen => "would be chosen",
         Verdict::Eligible => "is eligible",

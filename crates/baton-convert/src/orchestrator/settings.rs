@@ -13,7 +13,7 @@ pub fn all() -> Vec<Group> {
 
 /// Differences between orchestrator's defaults and Baton's behavior. Each is reported if the file has none of the
 /// listed settings.
-pub const DIFFERENT: &[(&[&str], &str)] = &[
+pub(crate) const DIFFERENT: &[(&[&str], &str)] = &[
     (
         &["RecoverMasterClusterFilters"],
         "orchestrator does not fail over automatically by default; Baton does, unless failover.mode is DetectOnly",

@@ -115,7 +115,7 @@ const FORMER_PRIMARY: &str = "clients may have seen the errant transactions comm
 
 /// Returns whether the primary has transactions that originate on the server, which suggests that the server was once
 /// the primary.
-pub fn was_once_primary(seen: &Observation, primary: Option<&Observation>) -> bool {
+pub(crate) fn was_once_primary(seen: &Observation, primary: Option<&Observation>) -> bool {
     let began = |set: &GtidSet| !set.of_source(&seen.identity.uuid).is_empty();
     primary.is_some_and(|primary| began(&primary.executed) || began(&primary.written))
 }

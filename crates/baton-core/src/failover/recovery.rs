@@ -152,7 +152,7 @@ impl Cause {
 
     /// Checks whether the old primary may be alive (forced failover, switchover or stalled commits), so that it must be
     /// fenced first.
-    pub fn old_primary_may_be_alive(&self) -> bool {
+    fn old_primary_may_be_alive(&self) -> bool {
         matches!(self.kind(), RecoveryKind::Forced | RecoveryKind::Switchover | RecoveryKind::Stalled)
     }
 }
@@ -381,7 +381,7 @@ impl Recovery {
     pub const STEPS_MAX: usize = 200;
 
     /// Maximum length of [`Self::old_primary_set`] as text, in bytes.
-    pub const SET_LEN_MAX: usize = 65_536;
+    const SET_LEN_MAX: usize = 65_536;
 
     /// Name of the step that marks a chosen server as replaced by another choice. It is stored even beyond the step
     /// limit, because the next executor must know that this server's own transactions are not errant.

@@ -334,7 +334,7 @@ fn check_commits_can_complete(
 
 /// Returns the persisted semi-sync membership of `primary`, if Baton manages semi-sync. The ACK count is the higher of
 /// the persisted and the configured one, or 1 if the server supports no other.
-pub fn persisted_membership(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<Membership> {
+pub(crate) fn persisted_membership(snapshot: &Snapshot, policy: &Policy, primary: &ServerAddr) -> Option<Membership> {
     let spec = policy.semi_sync?;
     let persisted = snapshot.ledger.newest().filter(|known| known.source == *primary)?;
     let counts = snapshot.last(primary).is_none_or(|probe| probe.identity.version.has_semi_sync_count());

@@ -132,7 +132,7 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
 
 /// Runs the pre-checks for a switchover target that replicates through another replica, as if it had been repointed to
 /// the primary. Returns `None` if `wanted` is not such an indirect replica.
-pub fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
+pub(crate) fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     let from = snapshot.primary.as_ref().filter(|from| *from != wanted)?;
     let [channel] = snapshot.servers.get(wanted)?.answering()?.channels.as_slice() else { return None };
     let above = snapshot.source_of(channel).filter(|above| *above != from && snapshot.leads_to(above, from))?;

@@ -293,7 +293,7 @@ impl State {
     }
 
     /// Returns the revision that an instance runs or is being updated to.
-    pub fn revision_of(&self, instance: &Instance) -> Option<&Revision> {
+    pub(crate) fn revision_of(&self, instance: &Instance) -> Option<&Revision> {
         self.revisions.get(instance.record.revision.as_ref()?)
     }
 
@@ -303,7 +303,7 @@ impl State {
     }
 
     /// Checks whether commits can continue without an instance.
-    pub fn can_spare(&self, instance: &Instance) -> bool {
+    pub(crate) fn can_spare(&self, instance: &Instance) -> bool {
         let acks = |instance: &Instance| instance.server.as_ref().is_some_and(|server| server.acks);
         // The engine counts a replica as acknowledging until it has shut down, so subtract those that are terminating.
         let ends =

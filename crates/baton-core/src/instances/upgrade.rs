@@ -10,7 +10,7 @@ use crate::model::version::Version;
 const LONG_TERM: [(u16, u16); 3] = [(8, 0), (8, 4), (9, 7)];
 
 /// Checks whether a server of version `server` refuses data that version `data` has written.
-pub fn is_downgrade(data: Version, server: Version) -> bool {
+pub(crate) fn is_downgrade(data: Version, server: Version) -> bool {
     // From 8.4 on, the releases of one series have the same data format.
     server.series() < data.series() || data.series() < (8, 4) && server.number < data.number
 }
@@ -41,7 +41,7 @@ pub fn check(from: Version, to: Version, image: &str) -> Result<(), Problem> {
 ///
 /// # Errors
 /// The new version does not load the plugin with these options.
-pub fn check_accounts(from: Version, to: Version, config: &Config, accounts: &[String]) -> Result<(), Problem> {
+pub(crate) fn check_accounts(from: Version, to: Version, config: &Config, accounts: &[String]) -> Result<(), Problem> {
     let option = config.get("mysql_native_password").or_else(|| config.get("loose_mysql_native_password"));
     let enabled = option.is_some_and(|value| !["OFF", "0"].contains(&value.to_ascii_uppercase().as_str()));
     let loads = to.series() < (8, 4) || to.series() < (9, 0) && enabled;

@@ -355,7 +355,7 @@ pub enum ActionError {
 
 impl ActionError {
     /// Returns whether the connection was refused, which means that no process serves the server's port.
-    pub fn found_no_process(&self) -> bool {
+    pub(crate) fn found_no_process(&self) -> bool {
         self.contact() == Some(FailureKind::Refused)
     }
 

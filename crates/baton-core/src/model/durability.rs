@@ -110,7 +110,7 @@ impl Durability {
 
     /// Returns the number of unknown semi-sync replicas to report to the user. It omits known servers that have just
     /// disabled semi-sync, because the primary may list their old connection for a few more seconds.
-    pub fn unknown_replicas_to_report(snapshot: &Snapshot, primary: &ServerAddr) -> u32 {
+    pub(crate) fn unknown_replicas_to_report(snapshot: &Snapshot, primary: &ServerAddr) -> u32 {
         let unknown = Self::found(snapshot, primary).unknown_ackers;
         if unknown == 0 {
             return 0;
@@ -145,7 +145,7 @@ impl Durability {
     }
 
     /// Returns the number of servers that could have sent ACKs (N).
-    pub fn ackers_count(&self) -> u32 {
+    fn ackers_count(&self) -> u32 {
         count(self.ackers.len()).saturating_add(if holds(Rule::UnknownAckers) { self.unknown_ackers } else { 0 })
     }
 
@@ -154,7 +154,7 @@ impl Durability {
     /// Returns 0 for asynchronous replication, where stopping replicas fences nothing. Servers declared gone still
     /// count in N, because a commit that they acknowledged may also be on any one of the others. The result is then
     /// capped at the number of remaining replicas, which may be 0.
-    pub fn fence_needs(&self) -> u32 {
+    pub(crate) fn fence_needs(&self) -> u32 {
         match self.wait_count {
             0 => 0,
             wait_count => {
@@ -167,7 +167,7 @@ impl Durability {
     }
 
     /// Checks whether the `stopped` servers include enough semi-sync replicas to fence the primary.
-    pub fn fenced_by<'a>(&self, stopped: impl Iterator<Item = &'a ServerAddr>) -> bool {
+    pub(crate) fn fenced_by<'a>(&self, stopped: impl Iterator<Item = &'a ServerAddr>) -> bool {
         count(stopped.filter(|addr| self.ackers.contains(*addr)).count()) >= self.fence_needs()
     }
 }
@@ -220,7 +220,7 @@ fn is_not_writable(snapshot: &Snapshot, addr: &ServerAddr) -> bool {
 
 /// Returns those of `servers` whose GTID sets can be trusted to contain every commit that they acknowledged. A server
 /// that lost data qualifies only if `servers` together have everything that it may have lost.
-pub fn trusted_replicas<'a>(
+pub(crate) fn trusted_replicas<'a>(
     snapshot: &Snapshot,
     servers: impl IntoIterator<Item = &'a ServerAddr>,
 ) -> Vec<&'a ServerAddr> {
@@ -299,6 +299,6 @@ fn connected(snapshot: &Snapshot, source: &ServerAddr, state: &ServerState, at: 
 
 /// Checks whether the source side of semi-sync is enabled on a server. On a replica, this blocks the applier, which
 /// waits for ACKs that never come (M10).
-pub fn source_side_on(seen: &Observation) -> bool {
+pub(crate) fn source_side_on(seen: &Observation) -> bool {
     seen.semi_sync.source.as_ref().is_some_and(|source: &SemiSyncSource| source.enabled)
 }

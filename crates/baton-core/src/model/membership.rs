@@ -104,7 +104,7 @@ impl MembershipState {
 
     /// Returns whether a probe that started at `began` may predate the action that enabled semi-sync ACKs on the
     /// server.
-    pub fn may_begin(&self, server: &ServerAddr, began: Option<Mono>) -> bool {
+    pub(crate) fn may_begin(&self, server: &ServerAddr, began: Option<Mono>) -> bool {
         let until = self.beginning.get(server);
         until.is_some_and(|until| until.is_none_or(|until| began.is_none_or(|began| began < until)))
     }

@@ -47,7 +47,7 @@ fn bits(address: IpAddr) -> (u128, u32) {
 
 impl Network {
     /// Returns the /24 of an IPv4 address, or the /64 of an IPv6 address. MySQL does not report the real prefix length.
-    pub fn subnet_of(address: IpAddr) -> Self {
+    pub(crate) fn subnet_of(address: IpAddr) -> Self {
         match address.to_canonical() {
             IpAddr::V4(ip) => Self { address: Ipv4Addr::from_bits(ip.to_bits() >> 8 << 8).into(), prefix_len: 24 },
             IpAddr::V6(ip) => Self { address: Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into(), prefix_len: 64 },

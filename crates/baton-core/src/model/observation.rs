@@ -153,7 +153,7 @@ impl Observation {
 
     /// Returns whether the server's only channel can be removed safely: its receiver is stopped, everything received is
     /// applied, and it uses GTID auto-positioning, so no position is lost.
-    pub fn done_with_source(&self) -> bool {
+    pub(crate) fn done_with_source(&self) -> bool {
         let [channel] = &self.channels[..] else { return false };
         channel.receiver == Receiver::Stopped && channel.auto_position && channel.drained(&self.executed)
     }

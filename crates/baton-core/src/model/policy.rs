@@ -161,7 +161,7 @@ impl Policy {
 
     /// Returns whether Baton may act to release commits that wait for semi-sync ACKs on the primary. It may not in
     /// `DetectOnly` mode, unless it manages semi-sync.
-    pub fn may_release_commits(&self) -> bool {
+    pub(crate) fn may_release_commits(&self) -> bool {
         self.failover.mode == Mode::Automatic || self.semi_sync.is_some()
     }
 }
@@ -346,7 +346,7 @@ impl Detection {
     /// Returns how long a replica with this heartbeat interval must receive nothing before its source counts as silent,
     /// in milliseconds. This allows for a heartbeat that is half an interval late, plus a grace period for a busy
     /// machine.
-    pub fn silence_ms(&self, heartbeat_interval_ms: u64) -> u64 {
+    pub(crate) fn silence_ms(&self, heartbeat_interval_ms: u64) -> u64 {
         let grace = match self.tier {
             Tier::Fast | Tier::Standard => 200,
             Tier::Relaxed => 1000,

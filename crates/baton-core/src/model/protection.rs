@@ -73,7 +73,7 @@ impl SourceSettings {
     }
 
     /// Returns the wait count if these settings are lossless. Baton never weakens them.
-    pub fn lossless_acks(self) -> Option<u32> {
+    pub(crate) fn lossless_acks(self) -> Option<u32> {
         let never_ends = self.wait_no_replica && self.timeout_ms >= SemiSyncSource::TIMEOUT_LOSSLESS_MS;
         (self.enabled && self.after_sync && never_ends).then_some(self.wait_count)
     }
@@ -113,7 +113,7 @@ impl Progress {
 
     /// Checks whether semi-sync may be enabled again. The delay doubles with each lowering, because each one has made
     /// commits wait.
-    pub fn may_raise(&self, now: Mono) -> bool {
+    pub(crate) fn may_raise(&self, now: Mono) -> bool {
         let (count, last) = self.lowerings;
         count < 2 || now.since_ms(last) >= (DELAY_MS.0 << (count - 2).min(8)).min(DELAY_MS.1)
     }

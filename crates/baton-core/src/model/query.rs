@@ -12,7 +12,7 @@ pub fn trim(text: &str) -> &str {
 }
 
 /// Parses a promotion rule as Baton or orchestrator writes it, in any letter case.
-pub fn parse_rule(text: &str) -> Option<PromotionRule> {
+pub(crate) fn parse_rule(text: &str) -> Option<PromotionRule> {
     match trim(text).to_ascii_lowercase().replace(['_', '-', ' '], "").as_str() {
         "must" => Some(PromotionRule::Must),
         "prefer" => Some(PromotionRule::Prefer),

@@ -236,7 +236,7 @@ impl ServerState {
     }
 
     /// Checks whether the server's process is gone: its host refuses connections.
-    pub fn refuses_connections(&self) -> bool {
+    pub(crate) fn refuses_connections(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::Refused)
     }
 
@@ -310,7 +310,7 @@ impl ServerState {
 
     /// Returns the time for which this replica has shown no sign of its source, in milliseconds. The interval lies
     /// between two probes, so the silence is observed and not assumed. Returns `None` if the replica does not respond.
-    pub fn silence_ms(&self) -> Option<u64> {
+    pub(crate) fn silence_ms(&self) -> Option<u64> {
         let observation = self.answering()?;
         Some(observation.began().since_ms(self.heard_at.unwrap_or(observation.at)))
     }
@@ -514,7 +514,7 @@ impl Snapshot {
     }
 
     /// Returns the direct replicas of a server that do not respond, each with the reason.
-    pub fn absent_replicas_of(&self, source: &ServerAddr) -> BTreeMap<ServerAddr, String> {
+    pub(crate) fn absent_replicas_of(&self, source: &ServerAddr) -> BTreeMap<ServerAddr, String> {
         let replicas = self.replicas_of(source).into_iter();
         let absent = replicas.filter_map(|(addr, state)| Some((addr, state.failure.as_ref()?)));
         absent

@@ -121,7 +121,7 @@ impl Version {
 
     /// Whether the receiver can be repointed while the applier runs, with a partly received transaction from the old
     /// source rolled back. MySQL allows this since 5.7.4, but Baton relies on it only from 8.4, where it was tested.
-    pub fn can_repoint_receiver_alone(&self) -> bool {
+    pub(crate) fn can_repoint_receiver_alone(&self) -> bool {
         self.mysql_since((8, 4, 0))
     }
 
@@ -202,7 +202,7 @@ impl Version {
     }
 
     /// Whether `INSTALL PLUGIN` is known not to deadlock the server while clients connect (8.0.33; M18).
-    pub fn installs_plugins_safely(&self) -> bool {
+    pub(crate) fn installs_plugins_safely(&self) -> bool {
         self.mysql_since((8, 0, 33))
     }
 }

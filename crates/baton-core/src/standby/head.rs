@@ -37,7 +37,7 @@ pub fn choose<'a>(
 
 /// Checks whether a server has transactions that the head lacks and that originated on the server itself. Any other
 /// additional transactions came from the source, so the server is merely ahead.
-pub fn has_own_writes(state: &ServerState, seen: &Observation) -> bool {
+pub(crate) fn has_own_writes(state: &ServerState, seen: &Observation) -> bool {
     !seen.originated(&state.errant).is_empty()
 }
 

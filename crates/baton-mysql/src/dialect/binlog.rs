@@ -6,7 +6,7 @@ use super::quote;
 pub const LIST: &str = "SHOW BINARY LOGS";
 
 /// Makes MariaDB send its own event types, including GTID events, to a binlog reader.
-pub const MARIADB_READS_GTIDS: &str = "SET @mariadb_slave_capability = 4";
+pub(crate) const MARIADB_READS_GTIDS: &str = "SET @mariadb_slave_capability = 4";
 
 /// Builds the query for the first events of a binary log. One of them lists the GTIDs that were written before this
 /// file.
@@ -21,13 +21,13 @@ pub fn at(file: &str, position: u64) -> String {
 
 /// Reads the server's clock, then its GTID sets, and then its role. The order matters: a fenced primary releases the
 /// commits that wait for an ACK, so the set holds only confirmed transactions if the server is writable afterwards.
-pub const POSITION: &str = "SET time_zone = '+00:00'; \
+pub(crate) const POSITION: &str = "SET time_zone = '+00:00'; \
     SELECT CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS UNSIGNED) AS now_us; \
     SELECT @@global.gtid_executed AS executed, @@global.gtid_purged AS purged, @@global.gtid_mode AS gtid_mode; \
     SELECT @@global.read_only OR @@global.offline_mode AS fenced";
 
 /// Asks for a heartbeat every 10 s, without which the server would not notice that an idle reader is gone.
-pub const HEARTBEATS: &str = "SET @source_heartbeat_period = 10000000000, @master_heartbeat_period = 10000000000";
+pub(crate) const HEARTBEATS: &str = "SET @source_heartbeat_period = 10000000000, @master_heartbeat_period = 10000000000";
 
 /// Prepares a session for following the binary log. The reader accepts checksums, gets [`HEARTBEATS`], and may pause for
 /// an hour.

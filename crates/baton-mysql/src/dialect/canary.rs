@@ -9,7 +9,7 @@ pub const TABLE: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLE
     WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'canary'";
 
 /// Creates the canary table. See [`create_epoch_table`](super::promotion::create_epoch_table) for the reason for `USE`.
-pub const MAKE: [&str; 2] = [
+pub(crate) const MAKE: [&str; 2] = [
     "CREATE DATABASE IF NOT EXISTS baton",
     "USE baton; CREATE TABLE IF NOT EXISTS baton.canary (id TINYINT UNSIGNED NOT NULL PRIMARY KEY, \
      beat BIGINT UNSIGNED NOT NULL) ENGINE = InnoDB",

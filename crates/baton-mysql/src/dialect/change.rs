@@ -95,7 +95,7 @@ pub fn connections(more: u32) -> String {
 }
 
 /// Undoes [`connections`].
-pub fn fewer_connections(fewer: u32) -> String {
+pub(crate) fn fewer_connections(fewer: u32) -> String {
     format!("SET GLOBAL max_connections = @@GLOBAL.max_connections - {fewer}")
 }
 
@@ -122,7 +122,7 @@ pub const APPLIERS: &str = "SELECT PROCESSLIST_ID AS id, 0 AS applies FROM perfo
     JOIN performance_schema.threads t ON t.THREAD_ID = w.THREAD_ID WHERE w.APPLYING_TRANSACTION <> ''";
 
 /// Lists the applier coordinators, which read the relay log and dispatch transactions to the workers.
-pub const COORDINATORS: &str = "SELECT PROCESSLIST_ID AS id FROM performance_schema.threads \
+const COORDINATORS: &str = "SELECT PROCESSLIST_ID AS id FROM performance_schema.threads \
     WHERE NAME IN ('thread/sql/replica_sql', 'thread/sql/slave_sql')";
 
 /// Stops receivers and appliers.
@@ -131,12 +131,12 @@ pub fn stop_replication(version: Version) -> String {
 }
 
 /// Starts receivers and appliers.
-pub fn start_replication(version: Version) -> String {
+pub(crate) fn start_replication(version: Version) -> String {
     threads(version, "START", "")
 }
 
 /// Builds `RESET REPLICA ALL` for one channel, which removes its configuration and its relay logs.
-pub fn reset_replica(version: Version, channel: &str) -> String {
+pub(crate) fn reset_replica(version: Version, channel: &str) -> String {
     match version.flavor {
         Flavor::MariaDb => format!("RESET SLAVE{} ALL", connection(channel)),
         Flavor::MySql => format!("RESET {} ALL{}", replica(version), for_channel(version, channel)),
@@ -155,7 +155,7 @@ fn for_channel(version: Version, channel: &str) -> String {
 
 /// Builds the query that waits up to `wait_ms` until a GTID set is applied. It returns immediately if the set is
 /// already applied. Before MySQL 8.0 the timeout is rounded up to whole seconds.
-pub fn wait_applied(version: Version, set: &GtidSet, wait_ms: u64) -> String {
+pub(crate) fn wait_applied(version: Version, set: &GtidSet, wait_ms: u64) -> String {
     let text = quote(&set_text(version, set));
     match version.flavor {
         Flavor::MariaDb => format!("SELECT MASTER_GTID_WAIT({text}, {})", seconds(wait_ms)),
@@ -361,7 +361,7 @@ pub(crate) fn start_source_test(version: Version, source: &ServerAddr, token: u6
 
 /// Returns 1 if Baton's account can see the table that [`ACCOUNT`] reads. This is checked first, because the server
 /// would otherwise record a denied access each time.
-pub const SHOWS_ACCOUNT: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLES \
+pub(crate) const SHOWS_ACCOUNT: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'slave_master_info'";
 
 /// Selects the replication account of each channel. It returns no rows if MySQL stores the connection metadata in a
@@ -407,4 +407,4 @@ pub fn net_timeout(version: Version, seconds: u64) -> String {
 
 /// Sets `gtid_slave_pos` so that a former MariaDB primary replicates from the end of its own binary log. MariaDB starts
 /// at the applier's last position, and a server that has only been a primary has no such position.
-pub const MARIADB_START_AT_OWN_END: &str = "SET GLOBAL gtid_slave_pos = @@global.gtid_current_pos";
+pub(crate) const MARIADB_START_AT_OWN_END: &str = "SET GLOBAL gtid_slave_pos = @@global.gtid_current_pos";

@@ -46,12 +46,12 @@ pub fn facts() -> String {
 }
 
 /// Returns the statement that shows the binary log filters (`binlog-do-db`, `binlog-ignore-db`).
-pub fn binlog_status(version: Version) -> &'static str {
+pub(crate) fn binlog_status(version: Version) -> &'static str {
     if version.series() >= (8, 2) { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
 }
 
 /// Selects one non-InnoDB table. `CLONE` leaves such tables empty on the recipient.
-pub const NON_INNODB_TABLE: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES \
+pub(crate) const NON_INNODB_TABLE: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES \
                            WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE <> 'InnoDB' AND TABLE_SCHEMA NOT IN \
                            ('mysql', 'sys', 'performance_schema', 'information_schema') LIMIT 1";
 
@@ -149,10 +149,10 @@ fn only_if(all: &str, value: &str) -> String {
 }
 
 /// Checks whether [`begin`] passed its first check and may have changed settings. Must run in the same session.
-pub const TOUCHED: &str = "SELECT @baton_rebuild IS NOT NULL AS touched";
+pub(crate) const TOUCHED: &str = "SELECT @baton_rebuild IS NOT NULL AS touched";
 
 /// Selects `super_read_only`.
-pub const SUPER_READ_ONLY: &str = "SELECT @@global.super_read_only AS closed";
+pub(crate) const SUPER_READ_ONLY: &str = "SELECT @@global.super_read_only AS closed";
 
 /// Builds the statement that reverts the settings after a refused clone. It turns `super_read_only` back on. In the
 /// session that ran [`begin`], it also restores `offline_mode`. It has no effect on a server with another UUID, or on

@@ -22,7 +22,7 @@ pub(crate) fn failed_in(version: Version, channel: &str) -> String {
 pub const WORKERS: &str = "SELECT @@GLOBAL.slave_parallel_workers AS workers";
 
 /// Skips the next transaction on a replica that cannot skip by GTID.
-pub const SKIP_NEXT: &str = "SET GLOBAL sql_slave_skip_counter = 1";
+pub(crate) const SKIP_NEXT: &str = "SET GLOBAL sql_slave_skip_counter = 1";
 
 /// Builds the statements that commit an empty transaction for each GTID in `set`.
 pub fn empty(set: &GtidSet) -> String {
@@ -34,7 +34,7 @@ pub fn empty(set: &GtidSet) -> String {
 }
 
 /// Cleans up the session after the statements of [`empty`] failed partway.
-pub const ABORT_INJECTION: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
+pub(crate) const ABORT_INJECTION: &str = "ROLLBACK; SET SESSION gtid_next = 'AUTOMATIC'";
 
 /// Builds the statements that delete all binary logs and GTIDs, and then set `gtid_purged` to `kept`.
 pub fn reset(version: Version, kept: &GtidSet) -> String {
@@ -43,10 +43,10 @@ pub fn reset(version: Version, kept: &GtidSet) -> String {
 }
 
 /// Takes the lock that serializes [`reset`]. Returns 1 in the column `id` on success.
-pub const RESET_LOCK: &str = "SELECT GET_LOCK('baton.reset', 0) AS id";
+pub(crate) const RESET_LOCK: &str = "SELECT GET_LOCK('baton.reset', 0) AS id";
 
 /// Releases [`RESET_LOCK`].
-pub const RESET_UNLOCK: &str = "SELECT RELEASE_LOCK('baton.reset') AS id";
+pub(crate) const RESET_UNLOCK: &str = "SELECT RELEASE_LOCK('baton.reset') AS id";
 
 /// Removes the binary logs before `to`.
 pub fn purge(to: &str) -> String {

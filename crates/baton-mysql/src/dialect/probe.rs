@@ -70,7 +70,7 @@ pub enum Part {
 
 /// The SQL of a probe, with the meaning of each result set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProbeSql {
+pub(crate) struct ProbeSql {
     /// The statements, separated by semicolons.
     pub text: String,
     /// The content of each result set, in order.
@@ -79,7 +79,7 @@ pub struct ProbeSql {
 
 /// Parameters that select the statements of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ProbeRequest<'a> {
+pub(crate) struct ProbeRequest<'a> {
     /// Server version.
     pub version: Version,
     /// Whether `performance_schema` is enabled.
@@ -109,7 +109,7 @@ impl Part {
 }
 
 /// Builds the SQL of a probe.
-pub fn probe_sql(request: ProbeRequest<'_>) -> ProbeSql {
+pub(crate) fn probe_sql(request: ProbeRequest<'_>) -> ProbeSql {
     let version = request.version;
     let tables = version.has_replication_tables() && request.performance_schema;
     // Without SELECT on `performance_schema`, the process list still shows the replicas.
@@ -276,7 +276,7 @@ fn locks(version: Version) -> String {
 }
 
 /// Lists all connections, each with the start of its current statement.
-pub const PROCESSES: &str = "SHOW PROCESSLIST";
+pub(crate) const PROCESSES: &str = "SHOW PROCESSLIST";
 
 /// Builds the query that detects stalled commits.
 ///

@@ -74,7 +74,7 @@ pub(crate) const EPOCH_LOCK_HOLDERS: &str = "SELECT t.PROCESSLIST_ID AS id \
 ///
 /// `trx_started` is in the system time zone, regardless of the session's time zone. Prepared XA transactions whose
 /// client has disconnected are not rolled back, and are excluded because they have no connection.
-pub const UNCOMMITTED: &str = "SELECT trx_mysql_thread_id AS id, \
+pub(crate) const UNCOMMITTED: &str = "SELECT trx_mysql_thread_id AS id, \
     TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS seconds \
     FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0 AND trx_mysql_thread_id > 0 \
     HAVING seconds >= 5 ORDER BY seconds DESC LIMIT 3";
@@ -85,13 +85,13 @@ pub fn holders(version: Version, performance_schema: bool) -> &'static str {
 }
 
 /// Lowers the session's lock wait timeout to the minimum of one second.
-pub const LOCK_WAIT_SHORT: &str = "SET SESSION lock_wait_timeout = 1";
+pub(crate) const LOCK_WAIT_SHORT: &str = "SET SESSION lock_wait_timeout = 1";
 
 /// Restores the lock wait timeout that all of Baton's sessions use.
-pub const LOCK_WAIT_USUAL: &str = "SET SESSION lock_wait_timeout = 3";
+pub(crate) const LOCK_WAIT_USUAL: &str = "SET SESSION lock_wait_timeout = 3";
 
 /// Returns the statement that lets only administrators write: `read_only` on, `super_read_only` off.
-pub fn administrators_only(version: Version) -> &'static str {
+pub(crate) fn administrators_only(version: Version) -> &'static str {
     if version.has_super_read_only() {
         "SET GLOBAL read_only = ON, GLOBAL super_read_only = OFF"
     } else {
@@ -163,14 +163,14 @@ pub const LOCK: &str = "SELECT GET_LOCK('baton.claim', 1) AS locked";
 pub const UNLOCK: &str = "DO RELEASE_LOCK('baton.claim')";
 
 /// Selects the connection ID of the promotion lock's holder (`id`) and that of the current session (`me`).
-pub const LOCK_HOLDER: &str = "SELECT IS_USED_LOCK('baton.claim') AS id, CONNECTION_ID() AS me";
+pub(crate) const LOCK_HOLDER: &str = "SELECT IS_USED_LOCK('baton.claim') AS id, CONNECTION_ID() AS me";
 
 /// Returns 1 if the table `baton.epoch` exists.
 pub const EPOCH_TABLE: &str =
     "SELECT COUNT(*) AS answer FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'baton' AND TABLE_NAME = 'epoch'";
 
 /// Takes the lock that lets only one session create the epoch table. Returns 1 on success.
-pub const EPOCH_TABLE_LOCK: &str = "SELECT GET_LOCK('baton.epochs', 0) AS answer";
+pub(crate) const EPOCH_TABLE_LOCK: &str = "SELECT GET_LOCK('baton.epochs', 0) AS answer";
 
 /// Selects the highest epoch stored on the server.
 pub const EPOCH_NEWEST: &str = "SELECT MAX(epoch) AS answer FROM baton.epoch";

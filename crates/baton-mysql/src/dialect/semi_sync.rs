@@ -44,7 +44,7 @@ pub fn lossless(naming: SemiSyncNaming) -> [String; 2] {
 
 /// Builds the statement that decides whether commits wait for ACKs even when too few replicas are connected. It can reactivate
 /// semi-sync on a source that had fallen back to asynchronous replication.
-pub fn wait_without_replicas(naming: SemiSyncNaming, on: bool) -> String {
+pub(crate) fn wait_without_replicas(naming: SemiSyncNaming, on: bool) -> String {
     let name = match naming {
         SemiSyncNaming::SourceReplica => "rpl_semi_sync_source_wait_no_replica",
         SemiSyncNaming::MasterSlave => "rpl_semi_sync_master_wait_no_slave",
@@ -90,7 +90,7 @@ pub fn empty_commit(version: Version) -> Option<&'static str> {
 }
 
 /// Builds `INSTALL PLUGIN` for the semi-sync source plugin.
-pub fn load_source(naming: SemiSyncNaming) -> String {
+pub(crate) fn load_source(naming: SemiSyncNaming) -> String {
     load(match naming {
         SemiSyncNaming::SourceReplica => ("rpl_semi_sync_source", "semisync_source.so"),
         SemiSyncNaming::MasterSlave => ("rpl_semi_sync_master", "semisync_master.so"),
@@ -98,7 +98,7 @@ pub fn load_source(naming: SemiSyncNaming) -> String {
 }
 
 /// Builds `INSTALL PLUGIN` for the semi-sync replica plugin.
-pub fn load_replica(naming: SemiSyncNaming) -> String {
+pub(crate) fn load_replica(naming: SemiSyncNaming) -> String {
     load(match naming {
         SemiSyncNaming::SourceReplica => ("rpl_semi_sync_replica", "semisync_replica.so"),
         SemiSyncNaming::MasterSlave => ("rpl_semi_sync_slave", "semisync_slave.so"),

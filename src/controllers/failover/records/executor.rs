@@ -24,7 +24,7 @@ use crate::{
 
 /// State of a `MysqlFailover` record from the point of view of its failover Job.
 #[derive(Debug, Clone, PartialEq)]
-pub enum DelegationState {
+pub(crate) enum DelegationState {
     /// The leader has handed the recovery to the Job, which may acquire the executor lease.
     Left,
     /// The leader is still executing the recovery, and may hand it to the Job later.
@@ -34,7 +34,7 @@ pub enum DelegationState {
 }
 
 /// Returns the state of a `MysqlFailover` for the Job process with the identity `identity`.
-pub fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationState {
+pub(crate) fn delegation_state(record: &MysqlFailover, identity: &str) -> DelegationState {
     let Some(status) = &record.status else { return DelegationState::Waiting };
     let phase = status.phase.map(read_phase).unwrap_or_default();
     let name = record.name_any();
@@ -178,7 +178,7 @@ impl Records {
     ///
     /// # Errors
     /// As [`Self::begin`].
-    pub async fn delegate_to_job(&self, recovery: &Recovery) -> Result<(), JournalError> {
+    pub(crate) async fn delegate_to_job(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let record = self.cached_or_read(&recovery.record).await?;
         Box::pin(self.write(record, recovery, WriteAccess::Delegate)).await
     }
@@ -207,7 +207,7 @@ impl Records {
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
-    pub async fn read_delegation_state(&self, name: &str, identity: &str) -> Result<DelegationState, JournalError> {
+    pub(crate) async fn read_delegation_state(&self, name: &str, identity: &str) -> Result<DelegationState, JournalError> {
         let get = self.records.get_opt(name);
         let record = within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
         Ok(record.map_or_else(

@@ -67,7 +67,7 @@ where
 impl Records {
     /// Makes this store add and remove the recovery finalizer. It makes no patches while `limiter` shows many
     /// concurrent recoveries.
-    pub fn with_finalizers(self, limiter: RecoveryLimiter) -> Self {
+    pub(crate) fn with_finalizers(self, limiter: RecoveryLimiter) -> Self {
         Self { limiter: Some(limiter), ..self }
     }
 

@@ -97,7 +97,7 @@ impl Records {
     /// # Errors
     /// [`JournalError::Lost`] if the record was deleted, or replaced by another with the same name.
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
-    pub async fn save_hook_runs(&self, recovery: &Recovery, runs: &[HookRunState]) -> Result<(), JournalError> {
+    pub(crate) async fn save_hook_runs(&self, recovery: &Recovery, runs: &[HookRunState]) -> Result<(), JournalError> {
         let name = &recovery.record;
         let change = |record: &MysqlFailover| {
             let status = record.status.clone().unwrap_or_default();

@@ -115,7 +115,7 @@ impl Records {
     ///
     /// # Errors
     /// [`JournalError`].
-    pub async fn mark_possibly_confirmed(
+    pub(crate) async fn mark_possibly_confirmed(
         &self,
         addr: &ServerAddr,
         record: &str,
@@ -197,7 +197,7 @@ pub fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
 }
 
 /// Checks whether a quarantine entry must be kept because its rebuild is running, or failed after it had started.
-pub fn must_keep_entry(entry: &QuarantineStatus) -> bool {
+pub(crate) fn must_keep_entry(entry: &QuarantineStatus) -> bool {
     entry.rebuild.as_ref().is_some_and(|rebuild| self::rebuild(rebuild).unusable())
 }
 

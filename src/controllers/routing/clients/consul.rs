@@ -39,7 +39,7 @@ pub enum ConsulError {
 
 /// Location of the Consul keys of one cluster.
 #[derive(Debug, Clone)]
-pub struct ConsulKeys {
+pub(crate) struct ConsulKeys {
     /// Base URL of Consul's HTTP API, such as `http://HOST:PORT`.
     pub url: String,
     /// Datacenter whose keys are changed. `None` means the datacenter of the agent at `url`.

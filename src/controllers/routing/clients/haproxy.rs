@@ -43,7 +43,7 @@ pub enum HaProxyError {
 
 /// Backend server of an HAProxy instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BackendServer {
+pub(crate) struct BackendServer {
     /// Address of the stats socket, as `host:port`.
     pub address: String,
     /// Server as `backend/server`.

@@ -45,7 +45,7 @@ pub enum ProxySqlError {
 
 /// Address and credentials of a ProxySQL admin interface.
 #[derive(Debug, Clone)]
-pub struct AdminInterface {
+pub(crate) struct AdminInterface {
     /// Address as `host:port`.
     pub address: String,
     /// Admin user, one of those in `admin-admin_credentials`.

@@ -60,7 +60,7 @@ impl Family {
 }
 
 /// Returns the name of a Service's EndpointSlice for one address family.
-pub fn slice_name(service: &str, family: Family) -> String {
+pub(crate) fn slice_name(service: &str, family: Family) -> String {
     match family {
         Family::Ipv4 => format!("{service}-baton"),
         Family::Ipv6 => format!("{service}-baton-ipv6"),
@@ -194,7 +194,7 @@ pub(super) fn is_of(slice: &EndpointSlice, config: &ServiceConfig) -> bool {
 
 /// Returns the single server to which a slice points, or `Some(None)` if it has no endpoint. Returns `None` if the
 /// slice has a form that Baton does not write.
-pub fn endpoint_of(slice: &EndpointSlice) -> Option<Option<ServerAddr>> {
+pub(crate) fn endpoint_of(slice: &EndpointSlice) -> Option<Option<ServerAddr>> {
     let endpoints = slice.endpoints.as_deref().unwrap_or_default();
     let port = match slice.ports.as_deref().unwrap_or_default() {
         [port] if port.name.as_deref() == Some(PORT_NAME) => u16::try_from(port.port?).ok()?,
@@ -211,7 +211,7 @@ pub fn endpoint_of(slice: &EndpointSlice) -> Option<Option<ServerAddr>> {
 }
 
 /// Checks whether a slice has an owner reference to the `MysqlCluster` with this UID.
-pub fn owned_by_uid(slice: &EndpointSlice, uid: &str) -> bool {
+pub(crate) fn owned_by_uid(slice: &EndpointSlice, uid: &str) -> bool {
     slice.owner_references().iter().any(|owner| owner.uid == uid)
 }
 

@@ -26,7 +26,7 @@ use crate::{
 impl Recovery {
     /// Checks whether a server has replicated no transaction written after this failover. Always false on MariaDB,
     /// whose positions cannot show this.
-    pub fn missed_by(&self, probe: &Observation) -> bool {
+    pub(crate) fn missed_by(&self, probe: &Observation) -> bool {
         let own = probe.executed.of_source(&probe.identity.uuid);
         let newer = |set| probe.executed.subtract(set).subtract(&own);
         probe.identity.version.flavor == Flavor::MySql

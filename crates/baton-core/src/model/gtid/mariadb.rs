@@ -29,7 +29,7 @@ impl GtidSet {
     /// If `other` has no entry for a server ID, that server's transactions count as shared up to the newest transaction
     /// of the domain that both sets have. The reason is that a server restored from a backup knows only the newest GTID
     /// of that backup.
-    pub fn binlog_extra(&self, other: &Self) -> Self {
+    pub(crate) fn binlog_extra(&self, other: &Self) -> Self {
         let shared = |of: &str| {
             let same = self.sources.keys().filter(|name| domain(name) == domain(of));
             same.map(|name| self.last(name).min(other.last(name))).max().unwrap_or_default()

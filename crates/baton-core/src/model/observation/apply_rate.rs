@@ -55,7 +55,7 @@ impl Observation {
     }
 
     /// Estimates the time that the server needs to apply its relay log, in milliseconds.
-    pub fn apply_ms(&self) -> u64 {
+    pub(crate) fn apply_ms(&self) -> u64 {
         let rate = if self.apply_rate.ms >= MEASURED_MS { self.apply_rate } else { ASSUMED };
         self.unapplied().saturating_mul(rate.ms).checked_div(rate.transactions.max(1)).unwrap_or_default()
     }

@@ -258,7 +258,7 @@ pub enum Lock {
 
 impl Lock {
     /// Whether commits wait for the lock. `LOCK INSTANCE FOR BACKUP` only blocks DDL and `STOP REPLICA`.
-    pub fn blocks_commits(self) -> bool {
+    pub(crate) fn blocks_commits(self) -> bool {
         !matches!(self, Self::Instance(_))
     }
 }

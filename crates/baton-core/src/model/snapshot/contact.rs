@@ -98,13 +98,13 @@ fn same_source(old: &Channel, now: &Channel) -> bool {
 
 /// Returns whether a receiver's error is a connection failure, as opposed to a rejection by the source. The numbers are
 /// client errors and `ER_NET_*` from the MySQL error reference.
-pub fn no_connection(error: &ThreadError) -> bool {
+pub(crate) fn no_connection(error: &ThreadError) -> bool {
     matches!(error.code, 2001..=2006 | 2012 | 2013 | 2055 | 1158..=1161)
 }
 
 /// Returns whether a probe at `at` shows a receiver that still cannot connect, although it must have retried at least
 /// once after `since`.
-pub fn failed_again(channel: &Channel, at: Mono, since: Mono, slack_ms: u64) -> bool {
+pub(crate) fn failed_again(channel: &Channel, at: Mono, since: Mono, slack_ms: u64) -> bool {
     let retry_ms = channel.connect_retry_s.saturating_mul(1000).saturating_add(slack_ms);
     let cannot = channel.receiver_error.as_ref().is_some_and(no_connection);
     channel.receiver == Receiver::Connecting && cannot && at.since_ms(since) >= retry_ms

@@ -130,7 +130,7 @@ impl LostTransactions {
     /// If the primary lacks part of the current `owed` set, the set is replaced: those transactions are lost for good
     /// or belong to another history. An empty primary is ignored because it has lost its own data, unless no server has
     /// any transaction (`all_empty`).
-    pub fn owe(&mut self, primary: &Observation, all_empty: bool) {
+    pub(crate) fn owe(&mut self, primary: &Observation, all_empty: bool) {
         let stale = self.owed.as_ref().is_none_or(|owed| !primary.executed.contains(owed));
         let conclusive = all_empty || !primary.executed.is_empty();
         if stale && primary.began() >= self.since && conclusive {
@@ -139,7 +139,7 @@ impl LostTransactions {
     }
 
     /// Returns whether `all` contains every transaction that the server may have acknowledged and lost.
-    pub fn is_covered_by(&self, all: &GtidSet) -> bool {
+    pub(crate) fn is_covered_by(&self, all: &GtidSet) -> bool {
         self.owed.as_ref().is_some_and(|owed| all.contains(owed))
     }
 }

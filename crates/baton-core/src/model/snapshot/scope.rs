@@ -75,7 +75,7 @@ impl Scope {
     }
 
     /// Returns the replication and binary log filters of a server that drop more than those that the cluster shares.
-    pub fn extra_filters(&self, seen: &Observation) -> Filters {
+    fn extra_filters(&self, seen: &Observation) -> Filters {
         seen.filters().beyond(&self.shared_filters.or(&self.presumed_filters))
     }
 

@@ -19,7 +19,7 @@ impl Stall {
     /// Minimum duration before commits count as hanging if the server does not count binary log writes, in
     /// milliseconds. It is longer than [`Self::TELL_MS`], because the commit of a huge transaction is then
     /// indistinguishable from a stall.
-    pub const BLIND_MS: u64 = 30_000;
+    pub(crate) const BLIND_MS: u64 = 30_000;
 
     /// Returns whether the stall had lasted long enough at `at`, the end of the latest probe, to rule out merely slow
     /// commits.

@@ -145,14 +145,14 @@ impl Workload {
     }
 
     /// Returns the sources outside the cluster that `primary` should replicate from but does not.
-    pub fn missing_feeds<'a>(&'a self, primary: &'a Observation) -> impl Iterator<Item = &'a ServerAddr> {
+    pub(crate) fn missing_feeds<'a>(&'a self, primary: &'a Observation) -> impl Iterator<Item = &'a ServerAddr> {
         self.feeds.iter().filter(|source| feed(primary, source).is_none_or(Channel::stopped))
     }
 }
 
 /// Returns the changes that give the replicated scheduled events of `primary` their `wanted` status, or `None` if no
 /// change is needed.
-pub fn events_to_restore(wanted: &Events, primary: &Observation) -> Option<Events> {
+pub(crate) fn events_to_restore(wanted: &Events, primary: &Observation) -> Option<Events> {
     let found = &primary.setup.events;
     let replicated = |names: &BTreeSet<EventName>| names.intersection(&found.replica_side_disabled).cloned().collect();
     let events = Events {

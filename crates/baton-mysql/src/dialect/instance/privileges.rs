@@ -13,12 +13,12 @@ pub const DATA: &str = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, IND
 /// The administrator's privileges over other accounts' sessions and objects. None of them applies to an account or a
 /// role with `SYSTEM_USER`. `CONNECTION_ADMIN` allows `KILL`. It also allows a login in `offline_mode`, which is why
 /// the fence blocks writes before it disables semi-sync.
-pub const OVERSIGHT: &str = "CONNECTION_ADMIN, ROLE_ADMIN, SET_USER_ID, SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER";
+const OVERSIGHT: &str = "CONNECTION_ADMIN, ROLE_ADMIN, SET_USER_ID, SET_ANY_DEFINER, ALLOW_NONEXISTENT_DEFINER";
 /// The privileges that lift a fence, bypass the binary log or change replication.
-pub const CONTROL: &str = "SUPER, SYSTEM_USER, SYSTEM_VARIABLES_ADMIN, SESSION_VARIABLES_ADMIN, REPLICATION_SLAVE_ADMIN, \
+const CONTROL: &str = "SUPER, SYSTEM_USER, SYSTEM_VARIABLES_ADMIN, SESSION_VARIABLES_ADMIN, REPLICATION_SLAVE_ADMIN, \
     BINLOG_ADMIN, CLONE_ADMIN, SHUTDOWN";
 /// The other privileges that Baton's own accounts use.
-pub const OPERATIONS: &str = "RELOAD, BACKUP_ADMIN, SERVICE_CONNECTION_ADMIN";
+const OPERATIONS: &str = "RELOAD, BACKUP_ADMIN, SERVICE_CONNECTION_ADMIN";
 /// The replication account's privileges. `SYSTEM_USER` keeps the administrator from altering the account.
 pub const REPLICATION: &str = "REPLICATION SLAVE, REPLICATION CLIENT, SYSTEM_USER";
 

@@ -48,11 +48,11 @@ pub const BEING_FENCED: &str =
 /// Returns a row if the server is writable, or still waits to become read-only (M4).
 pub const WRITABLE: &str = "SELECT 1 FROM DUAL WHERE NOT (@@global.read_only AND @@global.super_read_only)";
 /// Lists the XA transactions that are open and not yet prepared.
-pub const OPEN_XA: &str = "SELECT THREAD_ID, EVENT_ID FROM performance_schema.events_transactions_current \
+pub(crate) const OPEN_XA: &str = "SELECT THREAD_ID, EVENT_ID FROM performance_schema.events_transactions_current \
     WHERE STATE = 'ACTIVE' AND XA_STATE IN ('ACTIVE', 'IDLE')";
 /// Lists the sessions whose open transaction `performance_schema` records, so that [`OPEN_XA`] cannot miss it. A record
 /// can be outdated while recording is off, and that of a prepared transaction stays `ACTIVE` after its commit.
-pub const RECORDED_SESSIONS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads \
+pub(crate) const RECORDED_SESSIONS: &str = "SELECT PROCESSLIST_ID FROM performance_schema.threads \
     JOIN performance_schema.events_transactions_current USING (THREAD_ID) \
     WHERE STATE = 'ACTIVE' AND NOT (XA_STATE <=> 'PREPARED') AND PROCESSLIST_ID IS NOT NULL AND INSTRUMENTED = 'YES' \
     AND NOT EXISTS (SELECT 1 FROM performance_schema.setup_instruments WHERE NAME = 'transaction' AND ENABLED = 'NO') \
@@ -61,7 +61,7 @@ pub const RECORDED_SESSIONS: &str = "SELECT PROCESSLIST_ID FROM performance_sche
 /// Returns a text that lists all InnoDB transactions. It needs only the privilege `PROCESS`.
 pub const INNODB_STATUS: &str = "SHOW ENGINE INNODB STATUS";
 /// Returns a row during a commit that is not yet in `gtid_executed`.
-pub const COMMITTING: &str = "SELECT 1 FROM DUAL WHERE @@global.gtid_owned <> ''";
+pub(crate) const COMMITTING: &str = "SELECT 1 FROM DUAL WHERE @@global.gtid_owned <> ''";
 
 /// Selects the states of the channel's receiver and applier, the receiver's error, the received transactions, the
 /// transaction that is arriving, and the source's UUID. Returns no row if the channel does not exist.
