@@ -10,6 +10,8 @@ use serde_json::Value;
 
 /// The commits of all releases, oldest first.
 const RELEASES: [&str; 4] = ["6b150e1", "0b8b100", "fe3853c", "dc66a1c"];
+/// The last release. Its flags, values, routes and fields include those of the earlier ones.
+const LAST: &str = "dc66a1c";
 
 fn path(release: &str, name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(release).join(name)

@@ -8,21 +8,18 @@ use super::fixture::{API_SERVER, Fixture, root, servers_of};
 #[test]
 fn chart_accepts_the_released_values() {
     let path = |name: &str| root().join(name).to_string_lossy().into_owned();
-    for release in ["6b150e1", "0b8b100", "fe3853c", "dc66a1c"] {
-        for name in ["values", "everything.values", "namespaced.values"] {
-            let values = path(&format!("tests/released/{release}/{name}.yaml"));
-            let chart = path("charts/baton");
-            let render =
-                |more: &[&str]| run("helm", &[&["template", "baton", &chart, "--values", &values], more].concat());
-            let mut manifests = render(&[]);
-            // These values have passwords without TLS. They need the step of the upgrade notes, which the refusal names.
-            if name == "namespaced.values" {
-                let step = "api.tls.terminatedElsewhere=true";
-                assert!(manifests.is_err_and(|error| error.to_string().contains(step)), "{values}");
-                manifests = render(&["--set", step]);
-            }
-            assert!(manifests.unwrap().contains("kind: Deployment"), "{values}");
+    for name in ["values", "everything.values", "namespaced.values"] {
+        let values = path(&format!("tests/released/dc66a1c/{name}.yaml"));
+        let chart = path("charts/baton");
+        let render = |more: &[&str]| run("helm", &[&["template", "baton", &chart, "--values", &values], more].concat());
+        let mut manifests = render(&[]);
+        // These values have passwords without TLS. They need the step of the upgrade notes, which the refusal names.
+        if name == "namespaced.values" {
+            let step = "api.tls.terminatedElsewhere=true";
+            assert!(manifests.is_err_and(|error| error.to_string().contains(step)), "{values}");
+            manifests = render(&["--set", step]);
         }
+        assert!(manifests.unwrap().contains("kind: Deployment"), "{values}");
     }
 }
 

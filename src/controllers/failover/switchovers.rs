@@ -385,7 +385,11 @@ impl Switchovers {
     /// # Errors
     /// [`JournalError::Lost`] if the switchover was deleted. [`JournalError::Unavailable`] if it is unknown whether the
     /// write took effect.
-    pub(crate) async fn save_hook_runs(&self, switchover: &Switchover, runs: &[HookRunState]) -> Result<(), JournalError> {
+    pub(crate) async fn save_hook_runs(
+        &self,
+        switchover: &Switchover,
+        runs: &[HookRunState],
+    ) -> Result<(), JournalError> {
         self.change(&switchover.name, &switchover.uid, |object| {
             let mut status = object.status.clone().unwrap_or_default();
             for run in runs.iter().map(status_of) {

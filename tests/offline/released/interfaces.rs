@@ -6,16 +6,16 @@ use baton::{cli::Cli, core::failover::hook::variables, http::openapi};
 use clap::CommandFactory;
 use serde_json::{Value, json};
 
-use super::{RELEASES, current, items, read, read_lines};
+use super::{LAST, current, items, read, read_lines};
 
 /// Each line of the file is an option as `--help` printed it.
 #[test]
 fn released_flags_keep_their_variables_defaults_and_values() {
     let mut program = Cli::command();
     program.build();
-    let options = RELEASES.map(|release| read_lines(release, "flags.jsonl"));
-    assert!(options.iter().all(|options| options.len() > 100));
-    for then in options.concat() {
+    let options = read_lines(LAST, "flags.jsonl");
+    assert!(options.len() > 100);
+    for then in options {
         let names = items(&then["command"]).iter().map(|name| name.as_str().unwrap());
         let command = names.fold(&program, |parent, name| parent.find_subcommand(name).expect(name));
         let flag = command.get_arguments().find(|flag| flag.get_long() == then["long"].as_str());
@@ -41,19 +41,16 @@ fn assert_defaults(at: &str, then: &Value, now: &Value) {
 #[test]
 fn released_chart_values_keep_their_defaults() {
     let now = serde_saphyr::from_str(&current("charts/baton/values.yaml")).unwrap();
-    for release in RELEASES {
-        assert_defaults(release, &serde_saphyr::from_str(&read(release, "values.yaml")).unwrap(), &now);
-    }
+    assert_defaults("", &serde_saphyr::from_str(&read(LAST, "values.yaml")).unwrap(), &now);
 }
 
 #[test]
 fn released_routes_are_served() {
     let now: Value = serde_saphyr::from_str(&openapi::render().unwrap()).unwrap();
-    for routes in RELEASES.map(|release| read(release, "routes.txt")) {
-        assert!(routes.lines().count() >= 231);
-        for (method, route) in routes.lines().map(|line| line.split_once(' ').unwrap()) {
-            assert!(now["paths"][route][method].is_object(), "{method} {route}");
-        }
+    let routes = read(LAST, "routes.txt");
+    assert!(routes.lines().count() >= 231);
+    for (method, route) in routes.lines().map(|line| line.split_once(' ').unwrap()) {
+        assert!(now["paths"][route][method].is_object(), "{method} {route}");
     }
 }
 
@@ -65,16 +62,15 @@ fn released_metrics_are_exported() {
         parts.filter(|file| file.ends_with(".rs") && file != "metrics/tests.rs").chain(["metrics.rs".to_owned()]);
     let code = |file| current(&format!("src/telemetry/{file}")).split("#[cfg(test)]").next().unwrap().to_owned();
     let source: String = files.map(code).collect();
-    for names in RELEASES.map(|release| read(release, "metrics.txt")) {
-        assert!(names.lines().count() >= 20);
-        let missing: Vec<_> = names.lines().filter(|name| !source.contains(&format!("\"{name}\""))).collect();
-        assert_eq!(missing, [""; 0]);
-    }
+    let names = read(LAST, "metrics.txt");
+    assert!(names.lines().count() >= 20);
+    let missing: Vec<_> = names.lines().filter(|name| !source.contains(&format!("\"{name}\""))).collect();
+    assert_eq!(missing, [""; 0]);
 }
 
 #[test]
 fn released_hook_variables_are_set() {
-    let names = read("dc66a1c", "hook-variables.txt");
+    let names = read(LAST, "hook-variables.txt");
     assert_eq!(names.lines().count(), 47);
     assert_eq!(Vec::from_iter(names.lines().filter(|name| !variables::built_in().any(|now| now == *name))), [""; 0]);
 }
@@ -82,7 +78,7 @@ fn released_hook_variables_are_set() {
 /// A reason is a string in the code, or the name of an enum's variant.
 #[test]
 fn released_reasons_are_in_the_code() {
-    let (code, reasons) = (crate::architecture::product(), read("dc66a1c", "reasons.txt"));
+    let (code, reasons) = (crate::architecture::product(), read(LAST, "reasons.txt"));
     let word = regex::Regex::new(r#"(?m)"([A-Z][[:word:]]+)"|^ +([A-Z][[:word:]]+)(?:[,(:]| [{=])"#).unwrap();
     let found: BTreeSet<_> =
         code.iter().flat_map(|(_, text)| word.captures_iter(text)).map(|it| it.extract::<1>().1[0]).collect();

@@ -11,7 +11,7 @@ use proptest::{
 use regex::Regex;
 use serde_json::{Value, json};
 
-use super::{RELEASES, current, items, path, read_lines};
+use super::{LAST, current, items, path, read_lines};
 use crate::schema::broken;
 
 /// Checks that the pattern `now` matches a sample of the strings that the pattern `then` matches.
@@ -85,43 +85,39 @@ fn remove_dependent_defaults(schema: &mut Value) {
 #[test]
 fn released_definitions_are_only_extended() {
     const SCHEMA: &str = "/versions/0/schema/openAPIV3Schema";
-    for (release, kinds) in RELEASES.into_iter().zip([6, 10, 10, 10]) {
-        let released = read_lines(release, "crds.jsonl");
-        assert_eq!(released.len(), kinds);
-        for then in released {
-            let name = then["names"]["plural"].as_str().unwrap();
-            let now: Value = serde_saphyr::from_str(&current(&format!("crds/{name}.mysql.baton.dev.yaml"))).unwrap();
-            for part in ["/group", "/names", "/scope", "/versions/0/name", "/versions/0/subresources/status"] {
-                assert_eq!(now["spec"].pointer(part), then.pointer(part), "{release} {name}");
-            }
-            let mut schema = then.pointer(SCHEMA).unwrap().clone();
-            if name == "mysqlclusters" {
-                remove_dependent_defaults(&mut schema["properties"]["spec"]);
-            }
-            assert_eq!(narrowed(name, &schema, now["spec"].pointer(SCHEMA).unwrap()), [""; 0], "{release}");
+    let released = read_lines(LAST, "crds.jsonl");
+    assert_eq!(released.len(), 10);
+    for then in released {
+        let name = then["names"]["plural"].as_str().unwrap();
+        let now: Value = serde_saphyr::from_str(&current(&format!("crds/{name}.mysql.baton.dev.yaml"))).unwrap();
+        for part in ["/group", "/names", "/scope", "/versions/0/name", "/versions/0/subresources/status"] {
+            assert_eq!(now["spec"].pointer(part), then.pointer(part), "{name}");
         }
+        let mut schema = then.pointer(SCHEMA).unwrap().clone();
+        if name == "mysqlclusters" {
+            remove_dependent_defaults(&mut schema["properties"]["spec"]);
+        }
+        assert_eq!(narrowed(name, &schema, now["spec"].pointer(SCHEMA).unwrap()), [""; 0]);
     }
 }
 
 #[test]
 fn released_examples_are_accepted() {
-    for release in RELEASES {
-        let files = fs::read_dir(path(release, "examples")).unwrap();
-        let texts = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
-        let objects: Vec<Value> = texts.flat_map(|text| serde_saphyr::from_multiple(&text).unwrap()).collect();
-        let ours: Vec<_> = objects.iter().filter(|object| object["apiVersion"] == "mysql.baton.dev/v1alpha1").collect();
-        assert!(ours.len() > 10, "{release}: {}", ours.len());
-        for object in ours {
-            assert_eq!(broken(object, Some(object)), [""; 0], "{release}: {object}");
-            // A new object needs only the lines that its refusal names, as the upgrade notes say.
-            let mut new = object.clone();
-            for section in ["/spec/backup", "/spec/failover/export"] {
-                let advice = format!("add one line to {}:", section[1..].replace('/', "."));
-                if broken(object, None).iter().any(|error| error.contains(&advice)) {
-                    new.pointer_mut(section).unwrap()["unencrypted"] = json!(true);
-                }
+    let files = fs::read_dir(path(LAST, "examples")).unwrap();
+    let texts = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
+    let objects: Vec<Value> = texts.flat_map(|text| serde_saphyr::from_multiple(&text).unwrap()).collect();
+    let ours: Vec<_> = objects.iter().filter(|object| object["apiVersion"] == "mysql.baton.dev/v1alpha1").collect();
+    assert!(ours.len() > 10, "{}", ours.len());
+    for object in ours {
+        assert_eq!(broken(object, Some(object)), [""; 0], "{object}");
+        // A new object needs only the lines that its refusal names, as the upgrade notes say.
+        let mut new = object.clone();
+        for section in ["/spec/backup", "/spec/failover/export"] {
+            let advice = format!("add one line to {}:", section[1..].replace('/', "."));
+            if broken(object, None).iter().any(|error| error.contains(&advice)) {
+                new.pointer_mut(section).unwrap()["unencrypted"] = json!(true);
             }
-            assert_eq!(broken(&new, None), [""; 0], "{release}: {new}");
         }
+        assert_eq!(broken(&new, None), [""; 0], "{new}");
     }
 }

@@ -207,7 +207,11 @@ impl Records {
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
-    pub(crate) async fn read_delegation_state(&self, name: &str, identity: &str) -> Result<DelegationState, JournalError> {
+    pub(crate) async fn read_delegation_state(
+        &self,
+        name: &str,
+        identity: &str,
+    ) -> Result<DelegationState, JournalError> {
         let get = self.records.get_opt(name);
         let record = within(self.budget, "read the MysqlFailover", get).await.map_err(|error| unavailable(&error))?;
         Ok(record.map_or_else(

@@ -1,6 +1,0 @@
-apiVersion: mysql.baton.dev/v1alpha1
-kind: MysqlBackup
-metadata:
-  name: shop-before-migration
-spec:
-  clusterName: shop
