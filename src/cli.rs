@@ -268,6 +268,7 @@ fn run(operator: Operator) -> ExitCode {
         jobs: operator.jobs.settings(operator.lease_tier),
         instances: operator.instances.for_instances(),
         backups: operator.instances.for_backups(),
+        proxies: operator.instances.for_proxies(),
         users: operator.users,
         traces: operator.traces.settings(),
         files: operator.orchestrator_settings.map(|folder| Files { folder, reader: reload::read }),
@@ -283,7 +284,7 @@ fn run(operator: Operator) -> ExitCode {
         // shuts down gracefully on SIGTERM.
         let signals = Signals::new()?;
         Ok::<_, std::io::Error>(tokio::select! {
-            outcome = operator::run_with_proxies(settings, operator.instances.for_proxies(), stop.clone()) => Some(outcome),
+            outcome = operator::run(settings, stop.clone()) => Some(outcome),
             () = signals.second(&stop) => None,
         })
     });

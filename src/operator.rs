@@ -98,6 +98,8 @@ pub struct Settings {
     pub instances: Option<InstanceSettings>,
     /// Settings for the pods of `spec.backup`. With `None`, the operator makes no backups.
     pub backups: Option<InstanceSettings>,
+    /// Settings for the pods of `spec.routing.proxy`. With `None`, the operator runs no proxies.
+    pub proxies: Option<InstanceSettings>,
     /// Whether the operator reconciles `MysqlUser` and `MysqlDatabase` objects.
     pub users: bool,
     /// OTLP collector for recovery traces. `None` disables tracing.
@@ -144,21 +146,10 @@ pub enum AppError {
 /// # Errors
 /// [`AppError`].
 pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
-    run_with_proxies(settings, None, stop).await
-}
-
-/// Does the same as [`run`], and also runs proxies with these pod settings. Released programs build [`Settings`] with a
-/// literal, so it cannot have another field.
-pub(crate) async fn run_with_proxies(
-    settings: Settings,
-    pods: Option<InstanceSettings>,
-    stop: CancellationToken,
-) -> Result<(), AppError> {
-    let proxies = pods.map(|pods| ProxyPodSettings { pods, reads_users: settings.users });
     deadline::follow_latency();
     let mut lost = None;
     while !stop.is_cancelled() {
-        match (Box::pin(run_replica(settings.clone(), proxies.clone(), stop.child_token())).await, lost.take()) {
+        match (Box::pin(run_replica(settings.clone(), stop.child_token())).await, lost.take()) {
             (Ok(()), _) => {}
             (Err(AppError::Lost(reason)), _) => {
                 tracing::warn!(%reason, "lost leadership; continuing as a standby");
@@ -219,11 +210,7 @@ async fn clients(timing: Timing, metrics: &Arc<Metrics>, clock: &SystemClock) ->
 }
 
 /// Runs one operator replica, as leader or standby, until `stop` is cancelled or the Lease is released or lost.
-async fn run_replica(
-    settings: Settings,
-    proxies: Option<ProxyPodSettings>,
-    stop: CancellationToken,
-) -> Result<(), AppError> {
+async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     let clock = SystemClock::start();
     let metrics = Arc::new(Metrics::new(env!("CARGO_PKG_VERSION"))?);
     let (elections, client) = clients(settings.timing, &metrics, &clock).await?;
@@ -259,7 +246,7 @@ async fn run_replica(
         metrics,
         events,
         jobs: settings.jobs.clone(),
-        proxies,
+        proxies: settings.proxies.clone().map(|pods| ProxyPodSettings { pods, reads_users: settings.users }),
         shutdown: Shutdown::default(),
         limiter: RecoveryLimiter::paced(),
         registry: ClusterRegistry::default(),

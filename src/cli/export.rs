@@ -160,7 +160,7 @@ fn bucket(args: Bucket) -> Result<Option<s3::Bucket>, String> {
 fn save(order: &ExportRequest) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let manifest = runtime.block_on(export::save(order)).map_err(|error| error.to_string())?;
+    let manifest = runtime.block_on(export::save(order, &order.server)).map_err(|error| error.to_string())?;
     tracing::info!(
         server = %order.server, file = manifest.file, bytes = manifest.bytes, sha256 = manifest.sha256,
         count = manifest.count, location = %order.place(&manifest), "exported the errant transactions",

@@ -31,7 +31,7 @@ impl<K> Default for Mirror<K> {
 
 impl<K: ResourceExt> Mirror<K> {
     /// Applies one watch event. Returns whether the visible objects may have changed.
-    pub fn apply(&mut self, event: Event<K>) -> bool {
+    pub(crate) fn apply(&mut self, event: Event<K>) -> bool {
         let key = |object: &K| (object.namespace().unwrap_or_default(), object.name_any());
         match event {
             Event::Init => {
@@ -68,12 +68,12 @@ impl<K: ResourceExt> Mirror<K> {
     }
 
     /// Checks whether a complete list has been received. Before that, the absence of an object means nothing.
-    pub fn complete(&self) -> bool {
+    pub(crate) fn complete(&self) -> bool {
         self.complete
     }
 
     /// Returns the objects, ordered by namespace and name.
-    pub fn objects(&self) -> impl Iterator<Item = &K> {
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &K> {
         self.objects.values()
     }
 }

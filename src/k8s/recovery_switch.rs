@@ -71,7 +71,7 @@ impl std::fmt::Debug for Switch {
 
 impl Switch {
     /// Creates the switch for the installation whose Lease has this namespace and name.
-    pub fn new(client: &Client, namespace: &str, lease: &str) -> Self {
+    pub(crate) fn new(client: &Client, namespace: &str, lease: &str) -> Self {
         let (api, name) = (Api::namespaced(client.clone(), namespace), format!("{lease}-recoveries"));
         Self { api, namespace: namespace.to_owned(), name, audit_entries: watch::Sender::new(Vec::new()) }
     }
@@ -81,7 +81,7 @@ impl Switch {
     ///
     /// # Errors
     /// [`CallError`]. The change may still have taken effect.
-    pub async fn put(&self, on: bool, user: &str) -> Result<(), CallError> {
+    pub(crate) async fn put(&self, on: bool, user: &str) -> Result<(), CallError> {
         let mut attempt = 1;
         loop {
             let before =
@@ -129,7 +129,7 @@ impl Switch {
     }
 
     /// Watches the ConfigMap and publishes the state of the switch to `sender`, until that channel has no receivers.
-    pub async fn follow(self, sender: watch::Sender<Option<Recoveries>>) {
+    pub(crate) async fn follow(self, sender: watch::Sender<Option<Recoveries>>) {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
         let mut stream = mirror::watch(self.api.clone(), config);
         let (mut mirror, Self { namespace, name, .. }) = (Mirror::default(), &self);

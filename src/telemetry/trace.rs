@@ -48,7 +48,7 @@ struct Span {
 
 impl FinishedRecovery {
     /// Builds the body of the OTLP export request. `resource` holds the attributes that identify the sender.
-    pub fn request(&self, resource: &Value) -> Value {
+    pub(crate) fn request(&self, resource: &Value) -> Value {
         let spans = self.spans();
         let spans: Vec<_> = spans.iter().enumerate().map(|(index, span)| self.encode(index, span)).collect();
         let scope = json!({ "name": "baton", "version": env!("CARGO_PKG_VERSION") });

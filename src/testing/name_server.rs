@@ -58,6 +58,7 @@ impl NameServer {
         Self::start_at("127.0.0.53", 53).await
     }
 
+    /// Starts the server on this address.
     pub async fn start_at(host: &str, port: u16) -> Result<Self, FixtureError> {
         let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/dev/debian/fetch.sh"), &["knotd"])?;
         let folder = Folder::new()?;

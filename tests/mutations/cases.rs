@@ -174,7 +174,7 @@ pub fn incomplete_primary_stays_read_only() -> bool {
 fn is_rebuilt(one: &Quarantined, saved: bool) -> bool {
     let mut policy = policy();
     policy.failover.rebuild = true;
-    let (ackers, looks) = (BTreeSet::new(), BTreeMap::new());
+    let (ackers, probes) = (BTreeSet::new(), BTreeMap::new());
     let scene = rebuild::DecisionInputs {
         policy: &policy,
         one,
@@ -185,7 +185,7 @@ fn is_rebuilt(one: &Quarantined, saved: bool) -> bool {
         open: None,
         primary: None,
         ackers: &ackers,
-        looks: &looks,
+        probe_results: &probes,
         verify: false,
     };
     rebuild::check_eligibility(&scene).is_ok()

@@ -123,7 +123,7 @@ async fn planned(topology: &Topology, as_account: &str) -> Result<Plan, Refusal>
         open: None,
         primary: Some((&new, true)),
         ackers: &ackers,
-        looks: &looks,
+        probe_results: &looks,
         verify: false,
     })
 }

@@ -131,20 +131,20 @@ impl ClusterTask {
         });
         let (desired, desired_receiver) = watch::channel(Desired::new(policy, Some(primary.clone()), Epoch(epoch)));
         let (history, history_receiver) = watch::channel(History::default());
-        let (looks, looks_receiver) = mpsc::channel(1024);
+        let (probe_results, looks_receiver) = mpsc::channel(1024);
         let (view_sender, view) = watch::channel(None);
         let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
         let inputs = Inputs {
-            looks: looks_receiver,
+            probe_results: looks_receiver,
             desired: desired_receiver,
             history: history_receiver,
-            asks: mpsc::channel(1).1,
+            state_requests: mpsc::channel(1).1,
         };
         let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         let mut tasks = JoinSet::new();
         tasks.spawn(Cluster::new(key, "a", Arc::clone(&world), inputs, outputs).run());
-        tasks.spawn(watches(watching, options, servers, looks, now));
+        tasks.spawn(watches(watching, options, servers, probe_results, now));
         Self { world, view, _desired: desired, _history: history, _options: options_sender, _tasks: tasks }
     }
 
@@ -164,7 +164,7 @@ async fn watches(
     mut watching: watch::Receiver<ClusterProbeSchedule>,
     options: watch::Receiver<Arc<Options>>,
     servers: Arc<MysqlServers>,
-    looks: mpsc::Sender<(ServerAddr, baton::core::model::observation::ProbeResult)>,
+    probe_results: mpsc::Sender<(ServerAddr, baton::core::model::observation::ProbeResult)>,
     now: Arc<dyn Fn() -> Mono + Send + Sync>,
 ) {
     let mut running = std::collections::BTreeMap::<ServerAddr, watch::Sender<ProbeSchedule>>::new();
@@ -185,7 +185,7 @@ async fn watches(
                 addr: addr.clone(),
                 options: options.clone(),
                 pace,
-                looks: looks.clone(),
+                probe_results: probe_results.clone(),
                 servers: Some(Arc::clone(&servers)),
                 now: Arc::clone(&now),
             };

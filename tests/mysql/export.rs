@@ -120,7 +120,7 @@ async fn saved(series: Series, more: &[&str]) {
 
     let folder = Folder::new().unwrap();
     let wanted = order(old.addr(), &found, folder.path());
-    let manifest = save(&wanted).await.unwrap();
+    let manifest = save(&wanted, &wanted.server).await.unwrap();
     assert_eq!((manifest.count, manifest.transactions.parse::<GtidSet>().unwrap()), (found.count(), found.clone()));
     let file = folder.path().join(&manifest.file);
     let text = read(series, &file, &["--verify-binlog-checksum", "--base64-output=DECODE-ROWS", "--verbose"]);
@@ -135,9 +135,9 @@ async fn saved(series: Series, more: &[&str]) {
 
     // A second export reuses the existing files. A damaged file is recreated.
     let entries = || std::fs::read_dir(folder.path()).unwrap().count();
-    assert_eq!((save(&wanted).await.unwrap(), entries()), (manifest.clone(), 2));
+    assert_eq!((save(&wanted, &wanted.server).await.unwrap(), entries()), (manifest.clone(), 2));
     std::fs::write(&file, b"damaged").unwrap();
-    assert_eq!(save(&wanted).await.unwrap(), manifest);
+    assert_eq!(save(&wanted, &wanted.server).await.unwrap(), manifest);
     let stored: Manifest =
         serde_json::from_slice(&std::fs::read(folder.path().join("shop-db-1.json")).unwrap()).unwrap();
     assert_eq!((stored, entries()), (manifest, 2));
@@ -168,7 +168,7 @@ async fn purged_is_not_saved(old: &Server, found: &GtidSet) {
     };
     eventually("the old binary logs are purged", Duration::from_secs(120), purged).await.unwrap();
     let empty = Folder::new().unwrap();
-    let error = save(&order(old.addr(), found, empty.path())).await.unwrap_err();
+    let error = save(&order(old.addr(), found, empty.path()), old.addr()).await.unwrap_err();
     assert!(error.to_string().ends_with(&format!("has been purged on {}", old.addr())), "{error}");
     assert!(
         std::fs::read_dir(empty.path())
@@ -224,7 +224,7 @@ async fn errant_transactions_of_a_replica_are_picked_out() {
     let located = binlog::locate(replica.addr(), &options(), &found).await.unwrap();
     assert_eq!(located, files[files.len() - 3..files.len() - 1], "the newest binary log has no errant transaction");
     let folder = Folder::new().unwrap();
-    let manifest = save(&order(replica.addr(), &found, folder.path())).await.unwrap();
+    let manifest = save(&order(replica.addr(), &found, folder.path()), replica.addr()).await.unwrap();
     assert_eq!(manifest.transactions.parse::<GtidSet>().unwrap(), found);
     let text = read(Series::Mysql97, &folder.path().join(&manifest.file), &["--base64-output=DECODE-ROWS", "-v"]);
     assert_eq!(text.matches("### INSERT INTO").count(), 5, "{text}");

@@ -89,12 +89,12 @@ async fn previous_credentials_are_tried_after_a_rejected_login() {
 
 /// Waits for the next probe result that satisfies `wanted`, and returns how long that took.
 async fn wait_for(
-    looks: &mut mpsc::Receiver<(ServerAddr, ProbeResult)>,
+    probe_results: &mut mpsc::Receiver<(ServerAddr, ProbeResult)>,
     wanted: impl Fn(&ProbeResult) -> bool,
 ) -> Duration {
     let started = Instant::now();
     loop {
-        let (_, look) = timeout(Duration::from_secs(120), looks.recv()).await.unwrap().unwrap();
+        let (_, look) = timeout(Duration::from_secs(120), probe_results.recv()).await.unwrap().unwrap();
         if wanted(&look) {
             return started.elapsed();
         }
@@ -107,21 +107,21 @@ async fn watch_reports_a_freeze_as_timeout_and_a_crash_as_refused() {
     let (_reach, reach) = watch::channel(Arc::new(options()));
     let pace = ProbeSchedule { interval_ms: 500, answer_ms: 500, hurry_ms: None, held: true, closes: false, lag: true };
     let (_pace, pace) = watch::channel(pace);
-    let (sender, mut looks) = mpsc::channel(16);
+    let (sender, mut probe_results) = mpsc::channel(16);
     let addr = topology.servers[0].addr().clone();
-    let task = Watch { addr, options: reach, pace, looks: sender, servers: None, now: clock() };
+    let task = Watch { addr, options: reach, pace, probe_results: sender, servers: None, now: clock() };
     let task = tokio::spawn(task.run());
     for _ in 0..3 {
-        wait_for(&mut looks, Result::is_ok).await;
+        wait_for(&mut probe_results, Result::is_ok).await;
     }
     topology.servers[0].freeze().unwrap();
     let failed = |kind: FailureKind| move |look: &ProbeResult| look.as_ref().is_err_and(|failure| failure.kind == kind);
-    let took = wait_for(&mut looks, failed(FailureKind::Silent)).await;
+    let took = wait_for(&mut probe_results, failed(FailureKind::Silent)).await;
     assert!(took < Duration::from_millis(1500), "frozen: {took:?}");
     topology.servers[0].thaw().unwrap();
-    wait_for(&mut looks, Result::is_ok).await;
-    wait_for(&mut looks, Result::is_ok).await;
+    wait_for(&mut probe_results, Result::is_ok).await;
+    wait_for(&mut probe_results, Result::is_ok).await;
     topology.servers[0].crash().unwrap();
-    wait_for(&mut looks, failed(FailureKind::Refused)).await;
+    wait_for(&mut probe_results, failed(FailureKind::Refused)).await;
     task.abort();
 }

@@ -42,7 +42,7 @@ const HOSTILE: &str = "a'b\"c\\\n$(id)`;--<b>";
 pub(crate) struct Watched {
     reach: watch::Sender<Arc<Reach>>,
     pace: watch::Sender<ProbeSchedule>,
-    looks: mpsc::Receiver<(ServerAddr, ProbeResult)>,
+    probe_results: mpsc::Receiver<(ServerAddr, ProbeResult)>,
     pub(crate) servers: Arc<MysqlServers>,
     task: JoinHandle<()>,
 }
@@ -51,15 +51,16 @@ impl Watched {
     pub(crate) fn start(addr: &ServerAddr, reach: Reach, pace: ProbeSchedule) -> Self {
         let (reach, options) = watch::channel(Arc::new(reach));
         let (pace, paces) = watch::channel(pace);
-        let (sender, looks) = mpsc::channel(64);
+        let (sender, probe_results) = mpsc::channel(64);
         let servers = Arc::new(MysqlServers::new(options.clone(), clock()));
         let acts = Some(Arc::clone(&servers));
-        let watch = Watch { addr: addr.clone(), options, pace: paces, looks: sender, servers: acts, now: clock() };
-        Self { reach, pace, looks, servers, task: tokio::spawn(watch.run()) }
+        let watch =
+            Watch { addr: addr.clone(), options, pace: paces, probe_results: sender, servers: acts, now: clock() };
+        Self { reach, pace, probe_results, servers, task: tokio::spawn(watch.run()) }
     }
 
     pub(crate) async fn next(&mut self) -> ProbeResult {
-        timeout(Duration::from_secs(120), self.looks.recv()).await.unwrap().unwrap().1
+        timeout(Duration::from_secs(120), self.probe_results.recv()).await.unwrap().unwrap().1
     }
 
     /// Returns the first probe result that satisfies `wanted`, the time until it arrived, and the longest gap between
@@ -239,7 +240,7 @@ async fn server_side_sleep_delays_neither_crash_detection_nor_urgent_probes() {
     }
     assert!(started.elapsed() < Duration::from_secs(4), "{:?}", started.elapsed());
     watched.pace.send_modify(|pace| pace.hurry_ms = None);
-    while timeout(Duration::from_secs(1), watched.looks.recv()).await.is_ok() {}
+    while timeout(Duration::from_secs(1), watched.probe_results.recv()).await.is_ok() {}
     topology.servers[0].crash().unwrap();
     let (_, took, _) = watched.until(Result::is_err).await;
     assert!(took < Duration::from_secs(4), "{took:?}");

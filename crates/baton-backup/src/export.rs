@@ -124,16 +124,12 @@ pub struct Manifest {
     pub count: u64,
 }
 
-/// Runs the export, unless a complete one already exists, and returns its manifest.
+/// Runs the export, unless a complete one already exists, and returns its manifest. `source` is an address of the server
+/// that the manifest names.
 ///
 /// # Errors
 /// [`ExportJobError`].
-pub async fn save(order: &ExportRequest) -> Result<Manifest, ExportJobError> {
-    save_from(order, &order.server).await
-}
-
-/// Like [`save`], but connects to `source`, which is another address of the server that the manifest names.
-pub async fn save_from(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
+pub async fn save(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
     order.check_name()?;
     timeout(order.deadline, export_and_upload(order, source)).await.map_err(|_| ExportJobError::Late(order.deadline))?
 }

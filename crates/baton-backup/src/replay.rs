@@ -83,18 +83,8 @@ impl Replay {
         Timestamp::from_microsecond(self.cutter.last_commit_us?).ok()
     }
 
-    /// Writes the next relay logs to `folder` as `BASE.000001` and so on, and returns their names. The list is empty
-    /// once the target is reached.
-    ///
-    /// # Errors
-    /// A request fails, a segment is damaged or missing, or a file cannot be written.
-    pub async fn next_batch(&mut self, folder: &Path, base: &str, progress: &Progress) -> Result<Vec<String>> {
-        let batch = self.next(folder, base, progress).await?;
-        let names = batch.iter().flat_map(|batch| &batch.files).filter_map(|path| path.file_name()?.to_str());
-        Ok(names.map(str::to_owned).collect())
-    }
-
-    /// Like [`Replay::next_batch`], but returns the whole batch. All segments of a batch have the same server options.
+    /// Writes the next relay logs to `folder` as `BASE.000001` and so on, and returns them as a batch, or `None`
+    /// once the target is reached. All segments of a batch have the same server options.
     ///
     /// # Errors
     /// A request fails, a segment is damaged or missing, or a file cannot be written.

@@ -28,6 +28,6 @@ async fn format_1_gives_its_data_directory_and_its_relay_logs() {
     data::download(&repository, &backup, &data, &progress).await.unwrap();
     assert!(data.join("app/t.ibd").is_file());
     let mut replay = Replay::new(&repository, &plan, Version::mysql(8, 4, 2)).await.unwrap();
-    while !replay.next_batch(&data, "relay", &progress).await.unwrap().is_empty() {}
+    while replay.next(&data, "relay", &progress).await.unwrap().is_some() {}
     assert_eq!(replay.planned().subtract(&backup.gtids).count(), 3);
 }

@@ -104,10 +104,8 @@ fn too_many(name: &str, count: usize) -> Option<String> {
 /// Returns a default spec in which all failover modes are `DetectOnly`.
 pub(crate) fn detect_only_spec(secret_name: String) -> MysqlClusterSpec {
     let only = Mode::DetectOnly;
-    let mut spec = MysqlClusterSpec::default();
-    spec.credentials = Credentials { secret_name };
-    spec.failover = Failover { mode: only, intermediate: only, stalled_primary: only, ..Failover::default() };
-    spec
+    let failover = Failover { mode: only, intermediate: only, stalled_primary: only, ..Failover::default() };
+    MysqlClusterSpec { credentials: Credentials { secret_name }, failover, ..MysqlClusterSpec::default() }
 }
 
 /// Builds a server entry that has only an address.

@@ -74,11 +74,6 @@ pub fn found(pattern: &str, text: &str) -> bool {
     compile(pattern, false).is_ok_and(|pattern| pattern.is_match(text.as_bytes()))
 }
 
-/// Compiles a regular expression and returns what its first capture group matches in `text`.
-fn first_group(pattern: &str, text: &str) -> Option<String> {
-    captured(&compile(pattern, false).ok()?, text)
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -193,7 +193,7 @@ impl<W: ClusterPorts> Cluster<W> {
             tokio::select! {
                 biased;
                 event = step => self.recovery_event(event),
-                probe = self.inputs.looks.recv() => match probe {
+                probe = self.inputs.probe_results.recv() => match probe {
                     Some((addr, probe)) => changed = self.receive_probes(&addr, probe),
                     None => return,
                 },
@@ -210,7 +210,7 @@ impl<W: ClusterPorts> Cluster<W> {
                 () = &mut tick => changed = false,
                 // Requests for the cached state neither cause a reconcile pass nor delay the tick, however many there
                 // are.
-                Some(reply) = self.inputs.asks.recv() => {
+                Some(reply) = self.inputs.state_requests.recv() => {
                     self.send_state(reply);
                     continue;
                 }
@@ -251,7 +251,7 @@ impl<W: ClusterPorts> Cluster<W> {
     fn receive_probes(&mut self, addr: &ServerAddr, probe: ProbeResult) -> bool {
         let mut changed = self.receive_probe(addr, probe);
         for _ in 1..PROBES_PER_PASS {
-            match self.inputs.looks.try_recv() {
+            match self.inputs.probe_results.try_recv() {
                 Ok((addr, probe)) => changed |= self.receive_probe(&addr, probe),
                 Err(_) => break,
             }
@@ -290,10 +290,18 @@ impl<W: ClusterPorts> Cluster<W> {
         self.release_permit(now);
         self.expire_outdated_requests();
 
-        let Decision { mut view, next, record, erases, outlook, put_off: postponed, calm, lost: primary_failed } =
-            self.evaluate(now);
+        let Decision {
+            mut view,
+            next,
+            record,
+            erases,
+            repair_plan,
+            postponed_checks: postponed,
+            is_steady,
+            lost: primary_failed,
+        } = self.evaluate(now);
         let members = record.map(Some).or(erases.then_some(None));
-        let steady = (calm || self.is_idle_and_down()) && members.is_none() && self.operations.is_idle();
+        let steady = (is_steady || self.is_idle_and_down()) && members.is_none() && self.operations.is_idle();
         self.scheduler.pass_ran(now, steady && self.background.is_empty() && !self.recovery.is_claiming());
 
         let until = self.ports.leader_until().filter(|until| *until > now.plus_ms(GAP_MS / 2));
@@ -315,7 +323,7 @@ impl<W: ClusterPorts> Cluster<W> {
             None => self.stand_by(),
             Some(_) if self.answer_guided_request(now) => {}
             Some(_) if self.recovery.is_running() => self.refuse_during_recovery(now),
-            Some(until) => self.lead(now, until, next, outlook, postponed, members),
+            Some(until) => self.lead(now, until, next, repair_plan, postponed, members),
         }
     }
 
@@ -349,18 +357,18 @@ impl<W: ClusterPorts> Cluster<W> {
         now: Mono,
         until: Mono,
         next: Next,
-        mut outlook: RepairPlan,
+        mut repair_plan: RepairPlan,
         postponed: Option<Box<Checked>>,
         members: Option<Option<Membership>>,
     ) {
         // Relocations and repairs must not change the topology while a switchover's target is being moved.
-        outlook.free &= !self.operations.target_moves.is_running();
+        repair_plan.free &= !self.operations.target_moves.is_running();
         // `Next::Duties` includes the case that a failover is due but blocked. Operations may run then, too.
         let may_operate = matches!(next, Next::Duties(_)) && self.history.unfinished.is_none();
 
         // 1. Relocation. Replicas of a failed intermediate primary receive nothing until they are moved, so
         //    housekeeping must not occupy them first.
-        self.relocate(now, until, &outlook);
+        self.relocate(now, until, &repair_plan);
         // 2. A recovery or the answer to a failover or switchover request, and otherwise housekeeping. Fencing an old
         //    primary must not wait for a repair or an operation on the same server.
         self.execute_next(now, until, next);
@@ -369,7 +377,7 @@ impl<W: ClusterPorts> Cluster<W> {
             self.postpone_switchover(now, *checked);
         }
         // 4. Repairs, the least urgent automatic actions, get the servers that are still free.
-        self.repair(now, until, outlook.free, outlook.repairs);
+        self.repair(now, until, repair_plan.free, repair_plan.repairs);
         // 5. Semi-sync membership. The set was planned before steps 1 to 4. Writing it after them keeps every replica
         //    on which they have started to enable semi-sync.
         self.update_members(now, members);

@@ -72,11 +72,11 @@ pub struct Decision {
     /// Whether the leader should remove the persisted set of semi-sync replicas.
     pub erases: bool,
     /// Planned relocations and replica repairs, which run in addition to `next`.
-    pub outlook: RepairPlan,
+    pub repair_plan: RepairPlan,
     /// Check results of a requested switchover that cannot start yet.
-    pub put_off: Option<Box<Checked>>,
+    pub postponed_checks: Option<Box<Checked>>,
     /// Whether the cluster is healthy and no action is due.
-    pub calm: bool,
+    pub is_steady: bool,
     /// Whether an analysis calls for a failover of the primary.
     pub lost: bool,
 }
@@ -99,7 +99,7 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let reopening = reopen::find(snapshot, policy, &analyses, &facts.history.past, facts.opening);
     let request = facts.request.filter(|_| facts.history.unfinished.is_none());
     let answer = request.map(|(request, open_ms)| request::answer(request, open_ms, snapshot, policy, &analyses));
-    let (answer, put_off) = match answer {
+    let (answer, postponed_checks) = match answer {
         Some(Answer::PutOff(checked)) => (None, Some(checked)),
         answer => (answer.filter(|answer| *answer != Answer::Wait), None),
     };
@@ -109,20 +109,20 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     };
     let no_action = matches!(&next, Next::Duties(duties) if duties.is_empty());
     let is_settled = no_action && semi_sync::hurry_ms(snapshot, policy).is_none();
-    let calm = is_settled && facts.recovering.is_none() && is_steady_state(snapshot, &analyses);
+    let is_steady = is_settled && facts.recovering.is_none() && is_steady_state(snapshot, &analyses);
     let failing = analyses.iter().any(|analysis| analysis.calls_for_failover());
     let urgent = !matches!(next, Next::Duties(_)) || failing || facts.history.unfinished.is_some();
     let urgent = urgent || snapshot.other_owner().is_some();
     let semi_sync::Plan { record, erases, .. } = semi_sync::plan(snapshot, policy);
     let record = record.or_else(|| housekeeping::succession(snapshot, policy, history.last.as_ref()));
     let (record, erases) = (record.filter(|_| !urgent), erases && !urgent);
-    let mut outlook = plan_repairs(snapshot, facts, topology, &analyses, urgent || facts.recovering.is_some());
+    let mut repair_plan = plan_repairs(snapshot, facts, topology, &analyses, urgent || facts.recovering.is_some());
     if let Some(Reopening::Held(addr, reason)) = reopening.filter(|_| facts.recovering.is_none()) {
-        outlook.reasons.insert(addr, reason);
+        repair_plan.reasons.insert(addr, reason);
     }
     let unlisted =
         |addr: &&ServerAddr| !policy.servers.contains_key(*addr) && is_watched(snapshot, policy, history, addr);
-    outlook.reasons.extend(snapshot.servers.keys().filter(unlisted).map(|addr| (addr.clone(), WATCHED.to_owned())));
+    repair_plan.reasons.extend(snapshot.servers.keys().filter(unlisted).map(|addr| (addr.clone(), WATCHED.to_owned())));
     // A forbidden MysqlFailover record and a hook that would veto change only the reported readiness. A failover is
     // still attempted.
     let readiness = match &history.barred {
@@ -130,8 +130,8 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
         _ => readiness.refused_by(&policy.hooks),
     };
     let mut view = view(snapshot, facts, topology, &analyses, readiness);
-    explain(&mut view, &outlook.reasons);
-    let decision = Decision { view, next, record, erases, outlook, put_off, calm, lost: failing };
+    explain(&mut view, &repair_plan.reasons);
+    let decision = Decision { view, next, record, erases, repair_plan, postponed_checks, is_steady, lost: failing };
     if policy.forbids_writes() { standby::restrict(decision, snapshot, facts) } else { decision }
 }
 

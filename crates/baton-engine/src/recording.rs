@@ -128,7 +128,7 @@ fn without_explanation(line: &str) -> Vec<String> {
 
 /// Renders a decision as lines of text. Equal decisions give equal text.
 fn render(decision: &Decision) -> Vec<String> {
-    let Decision { view, next, outlook, .. } = decision;
+    let Decision { view, next, repair_plan, .. } = decision;
     let primary = view.primary.as_ref().map_or("unknown".to_owned(), ToString::to_string);
     let mut lines = vec![format!("the primary is {primary}")];
     lines.extend(view.analyses.iter().map(|found| format!("{} of {}", found.code, found.server)));
@@ -146,11 +146,11 @@ fn render(decision: &Decision) -> Vec<String> {
             );
         }
     }
-    lines.extend(outlook.begin.iter().map(|(lost, _)| format!("action: relocate the replicas of {}", lost.server)));
+    lines.extend(repair_plan.begin.iter().map(|(lost, _)| format!("action: relocate the replicas of {}", lost.server)));
     lines.extend(
-        outlook.repairs.iter().map(|planned| format!("action: {} on {}", planned.action.name(), planned.server)),
+        repair_plan.repairs.iter().map(|planned| format!("action: {} on {}", planned.action.name(), planned.server)),
     );
-    lines.extend(outlook.reasons.iter().map(|(server, reason)| format!("no action on {server}: {reason}")));
+    lines.extend(repair_plan.reasons.iter().map(|(server, reason)| format!("no action on {server}: {reason}")));
     lines
 }
 

@@ -41,20 +41,20 @@ pub(super) fn plan_repairs(
     let policy = &facts.desired.policy;
     let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr)?.answering());
     let free = !urgent && !policy.paused && primary.is_some();
-    let mut outlook = RepairPlan { free, ..RepairPlan::default() };
+    let mut repair_plan = RepairPlan { free, ..RepairPlan::default() };
     for analysis in analyses.iter().filter(|analysis| relocation::called_for(snapshot, analysis)) {
         let lost = &analysis.server;
         if policy.failover.intermediate == Mode::DetectOnly {
             let reason =
                 "replicas of this server are not relocated because failover.intermediate is DetectOnly".to_owned();
-            outlook.reasons.insert(lost.clone(), reason);
+            repair_plan.reasons.insert(lost.clone(), reason);
             continue;
         }
-        outlook.lost.insert(lost.clone());
+        repair_plan.lost.insert(lost.clone());
         let plan = relocation::plan(snapshot, topology, policy, lost, &Tried::default());
         for (addr, fate) in &plan.orphans {
             if let Fate::Lost(reason) = fate {
-                outlook
+                repair_plan
                     .reasons
                     .insert(addr.clone(), format!("cannot be relocated from the failed source {lost}: {reason}"));
             }
@@ -65,18 +65,21 @@ pub(super) fn plan_repairs(
         }
         match cooldown::held(facts.relocations, policy.failover.block_ms, lost, &movable) {
             Some(reason) => {
-                outlook.reasons.insert(lost.clone(), format!("replicas of this server are not relocated: {reason}"));
+                repair_plan
+                    .reasons
+                    .insert(lost.clone(), format!("replicas of this server are not relocated: {reason}"));
             }
-            None if outlook.begin.is_none() => outlook.begin = Some((analysis.clone(), plan)),
+            None if repair_plan.begin.is_none() => repair_plan.begin = Some((analysis.clone(), plan)),
             None => {}
         }
     }
     let repairs = repair::find(snapshot, topology, policy, facts.history.last.as_ref());
     // A replica that is about to be relocated is not repaired under its failed source.
-    let orphaned = |addr: &ServerAddr| outlook.lost.iter().any(|lost| topology.replicas(lost).any(|one| one == addr));
-    outlook.repairs = repairs.due.into_iter().filter(|planned| !orphaned(&planned.server)).collect();
+    let orphaned =
+        |addr: &ServerAddr| repair_plan.lost.iter().any(|lost| topology.replicas(lost).any(|one| one == addr));
+    repair_plan.repairs = repairs.due.into_iter().filter(|planned| !orphaned(&planned.server)).collect();
     for (addr, reason) in repairs.reasons {
-        outlook.reasons.entry(addr).or_insert(reason);
+        repair_plan.reasons.entry(addr).or_insert(reason);
     }
-    outlook
+    repair_plan
 }

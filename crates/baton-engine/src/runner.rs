@@ -59,7 +59,7 @@ impl<W: ClusterPorts> Runner<W> {
     ///
     /// # Errors
     /// [`NotLeading`] if leadership is not guaranteed. Nothing was executed.
-    pub fn start(ports: Arc<W>, machine: Machine) -> Result<Self, NotLeading> {
+    pub(crate) fn start(ports: Arc<W>, machine: Machine) -> Result<Self, NotLeading> {
         let mut runner = Self {
             ports,
             machine,
@@ -76,7 +76,7 @@ impl<W: ClusterPorts> Runner<W> {
     }
 
     /// Returns the current in-memory state of the recovery's MysqlFailover record.
-    pub fn record(&self) -> &Recovery {
+    pub(crate) fn record(&self) -> &Recovery {
         self.machine.record()
     }
 
@@ -91,7 +91,7 @@ impl<W: ClusterPorts> Runner<W> {
     }
 
     /// Updates the addresses of recreated pods. See [`Machine::readdress`].
-    pub fn readdress(&mut self, snapshot: &Snapshot, policy: &Policy) {
+    pub(crate) fn readdress(&mut self, snapshot: &Snapshot, policy: &Policy) {
         self.machine.readdress(snapshot, policy);
     }
 
@@ -116,7 +116,7 @@ impl<W: ClusterPorts> Runner<W> {
     }
 
     /// Returns the replicas whose receivers this recovery has left stopped. See [`Machine::left_stopped`].
-    pub fn left_stopped(&self) -> Vec<ServerAddr> {
+    pub(crate) fn left_stopped(&self) -> Vec<ServerAddr> {
         self.machine.left_stopped()
     }
 
@@ -131,23 +131,23 @@ impl<W: ClusterPorts> Runner<W> {
     }
 
     /// Returns whether the recovery was handed to a Job.
-    pub fn is_delegated(&self) -> bool {
+    pub(crate) fn is_delegated(&self) -> bool {
         self.machine.left()
     }
 
     /// Returns whether the recovery could not begin because its epoch or the name of its MysqlFailover record was
     /// already taken.
-    pub fn taken(&self) -> bool {
+    pub(crate) fn taken(&self) -> bool {
         self.taken.load(Ordering::Relaxed)
     }
 
     /// Returns whether the API server forbade creating the MysqlFailover record.
-    pub fn forbidden(&self) -> bool {
+    pub(crate) fn forbidden(&self) -> bool {
         self.forbidden.load(Ordering::Relaxed)
     }
 
     /// Returns whether the recovery state machine has finished and no server action or API call is still running.
-    pub fn finished(&self) -> bool {
+    pub(crate) fn finished(&self) -> bool {
         self.machine.finished() && self.in_flight.is_empty()
     }
 
@@ -163,7 +163,7 @@ impl<W: ClusterPorts> Runner<W> {
 
     /// Waits for the recovery's next running server action or API call to complete. Never returns while none is
     /// running.
-    pub async fn next(&mut self) -> Event {
+    pub(crate) async fn next(&mut self) -> Event {
         match self.in_flight.next().await {
             Some(event) => event,
             None => pending().await,
@@ -175,7 +175,7 @@ impl<W: ClusterPorts> Runner<W> {
     /// # Errors
     /// [`NotLeading`] if this process may no longer execute the recovery. The event was not delivered, and the caller
     /// must drop this `Runner`.
-    pub fn feed(&mut self, event: Event) -> Result<(), NotLeading> {
+    pub(crate) fn feed(&mut self, event: Event) -> Result<(), NotLeading> {
         let now = self.ports.now();
         let leader_until = self.ports.leader_until().filter(|until| *until > now).ok_or(NotLeading)?;
         if self.replaced.load(Ordering::Relaxed) {

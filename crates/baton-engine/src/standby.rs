@@ -28,12 +28,12 @@ pub(crate) fn restrict(mut decision: Decision, snapshot: &Snapshot, facts: &Fact
         return decision;
     }
     let duties = topology::due(snapshot, policy);
-    decision.calm = duties.is_empty() && facts.request.is_none();
+    decision.is_steady = duties.is_empty() && facts.request.is_none();
     decision.next = match facts.request {
         Some(_) if duties.is_empty() => Next::Answer(Answer::Refuse(REFUSAL.to_owned())),
         _ => Next::Duties(duties),
     };
-    (decision.put_off, decision.outlook) = (None, RepairPlan::default());
+    (decision.postponed_checks, decision.repair_plan) = (None, RepairPlan::default());
     // The proof that a demoted primary has every commit relies on its semi-sync membership.
     decision.erases &= policy.instances.standby == Some(Mode::Demoting);
     decision.record.take_if(|_| policy.instances.standby != Some(Mode::Demoting));
@@ -127,8 +127,8 @@ mod tests {
         fault(&mut cluster);
         let mut policy = policy();
         policy.instances.standby = Some(Mode::Standby(None));
-        let Decision { next, view, outlook, lost, .. } = decision(&mut cluster, policy.instances.standby.clone());
-        assert!(matches!(next, Next::Duties(duties) if duties.is_empty()) && outlook.repairs.is_empty() && !lost);
+        let Decision { next, view, repair_plan, lost, .. } = decision(&mut cluster, policy.instances.standby.clone());
+        assert!(matches!(next, Next::Duties(duties) if duties.is_empty()) && repair_plan.repairs.is_empty() && !lost);
         let analyses = analyse(&cluster.look(), &policy);
         assert!(analyses.len() == view.analyses.len() && !analyses.iter().any(|it| it.actionable()));
         view.analyses.into_iter().map(|it| it.code).collect()

@@ -99,8 +99,8 @@ impl Clock for Standby {
 struct Harness {
     seen: snapshot::Cluster,
     clock: Standby,
-    looks: mpsc::Sender<(ServerAddr, ProbeResult)>,
-    asks: mpsc::Sender<StateRequest>,
+    probe_results: mpsc::Sender<(ServerAddr, ProbeResult)>,
+    state_requests: mpsc::Sender<StateRequest>,
     view: watch::Receiver<Option<ClusterView>>,
     watching: watch::Receiver<ClusterProbeSchedule>,
     published: watch::Receiver<Option<Arc<ClusterState>>>,
@@ -120,10 +120,14 @@ impl Harness {
         policy.servers = ["p", "r1", "r2"].map(|name| (addr(name), ServerFacts::default())).into();
         let desired = watch::Sender::new(Desired::new(policy, Some(addr("p")), Epoch(0)));
         let history = watch::Sender::new(read);
-        let (looks, receiver) = mpsc::channel(8);
-        let (asks, asked) = mpsc::channel(1);
-        let inputs =
-            Inputs { looks: receiver, desired: desired.subscribe(), history: history.subscribe(), asks: asked };
+        let (probe_results, receiver) = mpsc::channel(8);
+        let (state_requests, asked) = mpsc::channel(1);
+        let inputs = Inputs {
+            probe_results: receiver,
+            desired: desired.subscribe(),
+            history: history.subscribe(),
+            state_requests: asked,
+        };
         let (views, view) = watch::channel(None);
         let (schedules, watching) = watch::channel(ClusterProbeSchedule::default());
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
@@ -131,8 +135,16 @@ impl Harness {
         let outputs = Outputs { view: views, watching: schedules, picture };
         tokio::spawn(Cluster::new(key, "me", world, inputs, outputs).run());
         let seen = snapshot::Cluster::primary_and_replicas(2);
-        let mut task =
-            Self { seen, clock: Standby(started), looks, asks, view, watching, published, inputs: (desired, history) };
+        let mut task = Self {
+            seen,
+            clock: Standby(started),
+            probe_results,
+            state_requests,
+            view,
+            watching,
+            published,
+            inputs: (desired, history),
+        };
         task.probe_all().await;
         task.probe_all().await;
         task
@@ -145,7 +157,7 @@ impl Harness {
             Some(kind) => Err(Failure { at, kind, message: String::new() }),
             None => Ok(Box::new(Observation { at, took_ms: 0, ..server.observation.clone() })),
         };
-        self.looks.send((addr(name), probe)).await.unwrap();
+        self.probe_results.send((addr(name), probe)).await.unwrap();
     }
 
     async fn probe_all(&mut self) {
@@ -157,7 +169,7 @@ impl Harness {
     /// Requests a copy of the task's current state.
     async fn ask(&self) -> Arc<ClusterState> {
         let (ask, answer) = oneshot::channel();
-        self.asks.send(ask).await.unwrap();
+        self.state_requests.send(ask).await.unwrap();
         answer.await.unwrap()
     }
 

@@ -212,8 +212,8 @@ impl WhatIf<'_> {
     }
 
     fn replica_fails(&self, base: &FailurePrediction) -> FailurePrediction {
-        let outlook = &self.decided.outlook;
-        let begun = outlook.begin.as_ref().filter(|(analysis, _)| analysis.server == *self.server);
+        let repair_plan = &self.decided.repair_plan;
+        let begun = repair_plan.begin.as_ref().filter(|(analysis, _)| analysis.server == *self.server);
         let primary = self.after.primary.as_ref();
         let primary_unchanged = primary
             .map_or("the primary is unknown".to_owned(), |primary| format!("{primary} would remain the primary"));
@@ -222,7 +222,7 @@ impl WhatIf<'_> {
             |reason: &str, message: String| FailurePrediction { reason: reason.to_owned(), message, ..base.clone() };
         match begun {
             _ if let Some(message) = self.running_recovery() => predict("Recovering", message),
-            Some((analysis, plan)) if outlook.free => FailurePrediction {
+            Some((analysis, plan)) if repair_plan.free => FailurePrediction {
                 does: PredictedAction::MovesReplicas,
                 replicas: plan.orphans.iter().map(relocation_outcome).collect(),
                 hooks: self.hooks(FailedRole::IntermediatePrimary, analysis),
@@ -237,9 +237,9 @@ impl WhatIf<'_> {
             Some(_) => {
                 predict("Busy", "the replicas would be relocated only after more urgent work on the primary".to_owned())
             }
-            None => match outlook.reasons.get(self.server) {
+            None => match repair_plan.reasons.get(self.server) {
                 Some(reason) => predict("HeldBack", format!("{primary_unchanged}; {reason}")),
-                None if outlook.lost.contains(self.server) => match &outlook.begin {
+                None if repair_plan.lost.contains(self.server) => match &repair_plan.begin {
                     Some((first, _)) => predict(
                         "Busy",
                         format!("{primary_unchanged}; the replicas of {} would be relocated first", first.server),

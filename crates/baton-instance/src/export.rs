@@ -67,8 +67,7 @@ fn start(manager: &Manager, request: &Export) -> Result<JoinHandle<Result<(), St
     // The export writes and hashes its files with blocking calls.
     Ok(tokio::task::spawn_blocking(move || {
         files::create_dir(&order.folder).and_then(|()| files::sync(&volume)).map_err(|error| error.to_string())?;
-        let manifest =
-            Handle::current().block_on(export::save_from(&order, &local)).map_err(|error| error.to_string())?;
+        let manifest = Handle::current().block_on(export::save(&order, &local)).map_err(|error| error.to_string())?;
         tracing::info!(file = manifest.file, count = manifest.count, "exported the errant transactions");
         Ok(())
     }))

@@ -249,7 +249,7 @@ impl MysqlServers {
         let scope = {
             let inventory = self.inventory();
             if let Some(checks) = inventory.checks(addr) {
-                main.cache.beside.clone_from(checks);
+                main.cache.check_results.clone_from(checks);
             }
             Arc::clone(&inventory.scope)
         };

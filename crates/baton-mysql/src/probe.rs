@@ -87,7 +87,7 @@ pub struct ProbeCache {
     /// `Uptime` when it was first read, and the time of that probe. It stays fixed so that equal probes compare equal.
     uptime: Option<(u64, Mono)>,
     /// Results of the background checks.
-    pub beside: CheckResults,
+    pub check_results: CheckResults,
     sets: GtidCache,
     sql: SqlCache,
     /// Whether a full probe has been taken on this connection.
@@ -105,12 +105,12 @@ impl ProbeCache {
     /// Takes the latest results of the background checks. Returns whether the grants have changed, in which case
     /// the next probe tries the denied parts again.
     pub(crate) fn update_checks(&mut self, checks: &CheckResults) -> bool {
-        let surveys = self.beside.survey.as_ref().zip(checks.survey.as_ref());
+        let surveys = self.check_results.survey.as_ref().zip(checks.survey.as_ref());
         let is_regranted = surveys.is_some_and(|(old, new)| old.grants != new.grants);
         if is_regranted {
             (self.denied, self.sql) = Default::default();
         }
-        self.beside.clone_from(checks);
+        self.check_results.clone_from(checks);
         is_regranted
     }
 
@@ -211,10 +211,10 @@ pub async fn take(
         let uptime = || cache.status.iter().find(|(name, _)| name == "uptime")?.1.parse().ok();
         cache.uptime = cache.uptime.or_else(|| Some((uptime()?, at)));
         observed.setup.uptime = cache.uptime;
-        observed.setup.tls_fallback = session.tls_fallback.clone().or_else(|| cache.beside.tls_fallback.clone());
+        observed.setup.tls_fallback = session.tls_fallback.clone().or_else(|| cache.check_results.tls_fallback.clone());
         session
             .passwords
-            .scrub(&mut observed, cache.beside.survey.as_ref().map_or(&[], |survey| survey.channels.as_slice()));
+            .scrub(&mut observed, cache.check_results.survey.as_ref().map_or(&[], |survey| survey.channels.as_slice()));
         observed.holders = probe.holders.then(|| result.holders());
         return Ok(observed);
     }
@@ -382,12 +382,12 @@ impl ProbeResult {
             downstream: cache.downstream.clone(),
             semi_sync: semi_sync::read(cache),
             commits: cache.commits,
-            facts: cache.beside.facts.clone(),
-            refuses_new: cache.beside.refuses_new.clone(),
-            lacks: owned(&cache.beside.checkup.lacks),
-            open_at_start: owned(&cache.beside.checkup.open_at_start),
-            full: cache.beside.checkup.full,
-            no_account: cache.beside.account.none(),
+            facts: cache.check_results.facts.clone(),
+            refuses_new: cache.check_results.refuses_new.clone(),
+            lacks: owned(&cache.check_results.checkup.lacks),
+            open_at_start: owned(&cache.check_results.checkup.open_at_start),
+            full: cache.check_results.checkup.full,
+            no_account: cache.check_results.account.none(),
             holders: None,
             outside: Outside::default(),
             setup,

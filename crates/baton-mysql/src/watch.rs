@@ -81,7 +81,7 @@ pub struct Watch {
     /// Probe schedule.
     pub pace: watch::Receiver<ProbeSchedule>,
     /// Channel for the probe results. It is bounded, so probing pauses while the receiver falls behind.
-    pub looks: mpsc::Sender<(ServerAddr, ProbeResult)>,
+    pub probe_results: mpsc::Sender<(ServerAddr, ProbeResult)>,
     /// Action executor that receives this task's fresh connections, so that it always has a standby session.
     pub servers: Option<Arc<MysqlServers>>,
     /// Monotonic clock.
@@ -142,7 +142,7 @@ impl Watch {
             failing: None,
             reached: false,
         };
-        while !self.looks.is_closed() {
+        while !self.probe_results.is_closed() {
             let error = match self.serve(&mut state).await {
                 Ok(Ended::OptionsChanged) => continue,
                 Ok(Ended::ChannelClosed) => return,
@@ -293,7 +293,7 @@ impl Watch {
 
     /// Sends a probe result, and waits if the channel is full.
     async fn report(&self, look: ProbeResult) -> Result<(), mpsc::error::SendError<(ServerAddr, ProbeResult)>> {
-        self.looks.send((self.addr.clone(), look)).await
+        self.probe_results.send((self.addr.clone(), look)).await
     }
 
     /// Sleeps for `ms`, or until the schedule changes.

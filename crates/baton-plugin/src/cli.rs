@@ -90,6 +90,7 @@ fn block_on(command: impl Future<Output = Result<CommandOutcome, PluginError>>) 
     }
 }
 
+/// Runs the command, and returns the exit code of the process.
 pub fn run(plugin: Plugin) -> ExitCode {
     if let Command::Completion { shell } = plugin.command {
         let mut script = Vec::new();

@@ -58,7 +58,7 @@ fn list(
     now: Timestamp,
     wide: bool,
 ) -> String {
-    let entries = history::named_entries(records, switchovers, pods);
+    let entries = history::entries(records, switchovers, pods);
     if entries.is_empty() {
         return "no failovers or switchovers found".to_owned();
     }

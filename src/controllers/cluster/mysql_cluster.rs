@@ -18,7 +18,7 @@ use kube::{
     core::{ApiResource, DeserializeGuard, DynamicObject, PartialObjectMeta, Resource},
 };
 use tokio::{
-    sync::{broadcast, mpsc, watch},
+    sync::{mpsc, watch},
     task::JoinHandle,
     time::timeout,
 };
@@ -50,8 +50,6 @@ use crate::{
     },
 };
 
-/// Capacity of the queue of requests to read a cluster's Secrets again.
-const REREADS_MAX: usize = 64;
 /// Timeout for reading an object that cannot be parsed.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -76,7 +74,6 @@ pub struct Controller {
     owners: Owners,
     routes: RouteClaims,
     finalizers: Finalizers,
-    reread: broadcast::Sender<ClusterKey>,
     synced: watch::Sender<bool>,
     known: watch::Sender<model::Known>,
     secret_cache: SecretCache,
@@ -118,7 +115,6 @@ struct LoopState {
 impl Controller {
     /// Creates a controller that sends its output to `changes`. The controller waits while that channel is full.
     pub fn new(client: &Client, scope: Scope, changes: mpsc::Sender<ClusterChange>) -> Self {
-        let reread = broadcast::Sender::new(REREADS_MAX);
         let (synced, known) = (watch::Sender::new(false), watch::Sender::new(model::Known::new()));
         let (client, switch) = (DebugClient(client.clone()), watch::Sender::new(Some(Recoveries::Enabled)).subscribe());
         let (claims, owners, routes, finalizers, secret_cache) = Default::default();
@@ -132,7 +128,6 @@ impl Controller {
             owners,
             routes,
             finalizers,
-            reread,
             synced,
             known,
             secret_cache,
@@ -178,12 +173,6 @@ impl Controller {
     /// Returns the tracker of the recovery finalizers on all clusters and `MysqlFailover` records.
     pub fn finalizers(&self) -> Finalizers {
         self.finalizers.clone()
-    }
-
-    /// Makes the cluster's reconciler read its Secrets immediately. Called when a server rejects the credentials.
-    pub(crate) fn reread_secrets(&self, key: &ClusterKey) {
-        // Sending fails only if no reconciler is running, and then there are no Secrets to read.
-        drop(self.reread.send(key.clone()));
     }
 
     fn apis<K>(&self) -> Vec<Api<K>>
@@ -346,9 +335,8 @@ impl LoopState {
         let inputs = Channels {
             object: object.subscribe(),
             places: self.places.subscribe(),
-            acts: self.controller.switch.clone(),
+            recovery_switch: self.controller.switch.clone(),
             registered: registered.subscribe(),
-            reread: self.controller.reread.subscribe(),
             claims: self.controller.claims.clone(),
             changes: self.controller.changes.clone(),
         };

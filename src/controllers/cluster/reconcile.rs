@@ -24,7 +24,7 @@ use kube::{
     runtime::watcher::{self, Event},
 };
 use tokio::{
-    sync::{broadcast, mpsc, watch},
+    sync::{mpsc, watch},
     time::{Instant, sleep_until},
 };
 
@@ -71,7 +71,7 @@ use crate::{
 };
 
 /// Time between two reads of the Secrets.
-const SECRETS_EVERY: Duration = Duration::from_secs(10);
+pub(super) const SECRETS_EVERY: Duration = Duration::from_secs(10);
 /// Time between two reads of the Secrets of a cluster that other operator replicas monitor.
 const SECRETS_UNMONITORED: Duration = Duration::from_secs(120);
 /// Time between two reads while a Secret is unusable. It is short, so that a fix takes effect quickly.
@@ -85,11 +85,9 @@ pub(crate) struct Channels {
     /// Zone and region of each node.
     pub places: watch::Receiver<Places>,
     /// Global switch for automatic recoveries.
-    pub acts: RecoverySwitchReceiver,
+    pub recovery_switch: RecoverySwitchReceiver,
     /// Spec of the cluster's `MysqlRegistration`.
     pub registered: watch::Receiver<Arc<MysqlRegistrationSpec>>,
-    /// Clusters whose Secrets must be read again immediately.
-    pub reread: broadcast::Receiver<ClusterKey>,
     /// Ownership of names, servers and routes, shared by all reconcilers.
     pub claims: Claims,
     /// Channel to the engine.
@@ -208,7 +206,7 @@ impl Reconciler {
     }
 
     /// Runs until the `MysqlCluster` is deleted or the channel to the engine is closed.
-    pub async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         let mut claims = self.inputs.claims.changes();
         loop {
             let cluster = Arc::clone(&self.inputs.object.borrow_and_update());
@@ -229,9 +227,8 @@ impl Reconciler {
                 () = next_pods(&key, &mut self.instance_pods) => {}
                 Ok(()) = self.inputs.places.changed() => {}
                 Ok(()) = self.inputs.registered.changed() => {}
-                Ok(()) = self.inputs.acts.changed() => {}
+                Ok(()) = self.inputs.recovery_switch.changed() => {}
                 Ok(()) = claims.changed() => {}
-                Ok(wanted) = self.inputs.reread.recv() => if wanted == key { self.reread_secrets() },
                 () = next_term(&mut self.term) => self.reread_secrets(),
                 () = sleep_until(due) => {}
             }
@@ -411,7 +408,7 @@ impl Reconciler {
                 valid.flatten().collect()
             }),
             registered,
-            recoveries: self.inputs.acts.borrow().clone().unwrap_or_default(),
+            recoveries: self.inputs.recovery_switch.borrow().clone().unwrap_or_default(),
             has_proxy_status: status
                 .is_some_and(|status| status.conditions.iter().any(|condition| condition.type_ == PROXY_READY)),
             standby: status.filter(|status| status.standby.is_some()).map(standby::stored::mode),

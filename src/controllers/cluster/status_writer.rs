@@ -107,6 +107,7 @@ impl StatusWriter {
     }
 
     /// Overrides the minimum time between two ordinary writes.
+    #[cfg(test)]
     fn with_pace(mut self, pace: Duration) -> Self {
         self.pace = pace;
         self

@@ -162,7 +162,7 @@ impl Engine {
         let (routing, routing_receiver) = watch::channel(routing(&shared.client, spec));
         let (view_sender, view) = watch::channel(None);
         let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
-        let (probes, looks) = mpsc::channel(PROBE_QUEUE);
+        let (probes, probe_results) = mpsc::channel(PROBE_QUEUE);
         let clock = shared.clock.clone();
         let timer: Arc<dyn Fn() -> crate::core::model::time::Mono + Send + Sync> = Arc::new(move || clock.now());
         let servers = MysqlServers::new(options_receiver.clone(), Arc::clone(&timer)).owned_by(&spec.uid);
@@ -188,10 +188,10 @@ impl Engine {
             history: history_receiver.clone(),
             view: view.clone(),
         };
-        let (queries, asks) = mpsc::channel(QUERY_QUEUE);
+        let (queries, state_requests) = mpsc::channel(QUERY_QUEUE);
         let (publisher, published) = watch::channel(None);
         let footprint = ownership::report(shared.owners.clone(), key.clone(), published.clone(), history.subscribe());
-        let inputs = Inputs { looks, desired: desired_receiver, history: history_receiver, asks };
+        let inputs = Inputs { probe_results, desired: desired_receiver, history: history_receiver, state_requests };
         let outputs = Outputs { view: view_sender, watching: watching_sender, picture: publisher };
         let task = Cluster::new(key.clone(), &shared.identity, ports, inputs, outputs).run();
         let (results, results_receiver) = mpsc::channel(PROBE_QUEUE);
@@ -408,7 +408,7 @@ pub(crate) async fn run_probes(
                 addr: addr.clone(),
                 options: options.clone(),
                 pace: receiver,
-                looks: probes.clone(),
+                probe_results: probes.clone(),
                 servers: Some(Arc::clone(&servers)),
                 now: Arc::clone(&now),
             };

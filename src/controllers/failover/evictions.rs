@@ -56,7 +56,7 @@ pub(crate) async fn run(mut context: RouteContext) {
         let due = context.view.borrow_and_update().as_ref().and_then(|view| due(&desired, view));
         let due = due.filter(|leaving| handled_pod.as_ref() != Some(&leaving.pod));
         if let Some(Leaving { primary, pod, to }) = due.as_ref().filter(|_| context.shared.leads()) {
-            let creation = Box::pin(switchovers.repeat_before_deletion(&context.key, &desired.uid, (primary, pod), to));
+            let creation = Box::pin(switchovers.before_deletion(&context.key, &desired.uid, (primary, pod), to));
             match timeout(context.shared.leadership_left(), creation).await {
                 Ok(Ok(DeletionSwitchover::Over)) => handled_pod = Some(pod.clone()),
                 Ok(Ok(DeletionSwitchover::Created(name))) => {

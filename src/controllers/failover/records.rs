@@ -127,6 +127,7 @@ impl Records {
     }
 
     /// Overrides the deadline for each API call.
+    #[cfg(test)]
     fn with_budget(mut self, budget: Duration) -> Self {
         self.budget = budget;
         self

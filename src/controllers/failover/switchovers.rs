@@ -298,23 +298,9 @@ impl Switchovers {
         Ok(found.into_iter().filter_map(|guard| guard.0.ok()).collect())
     }
 
-    /// Creates a `MysqlSwitchover` from `primary` to `to`, because the primary's pod is being deleted. Returns its
-    /// name. The name is derived from the pod's UID, `pod`, so all leaders create the same object.
-    ///
-    /// # Errors
-    /// [`CallError`]. The object may still have been created.
-    async fn before_deletion(
-        &self,
-        cluster: &ClusterKey,
-        uid: &str,
-        (primary, pod): (&ServerAddr, &str),
-        to: &ServerAddr,
-    ) -> Result<String, CallError> {
-        self.create_for_deletion(deletion_name(cluster, pod, 1), (cluster, uid), (primary, to)).await
-    }
-
-    /// Creates the switchover of [`Self::before_deletion`] if it does not exist, and another one if it was rolled back.
-    pub(crate) async fn repeat_before_deletion(
+    /// Creates a `MysqlSwitchover` from `primary` to `to`, because the primary's pod is being deleted, and another one if it
+    /// was rolled back. The name is derived from the pod's UID, `pod`, so all leaders create the same object.
+    pub(crate) async fn before_deletion(
         &self,
         cluster: &ClusterKey,
         uid: &str,

@@ -22,7 +22,7 @@ use crate::{
     k8s::{
         cache,
         conditions::{self, DesiredCondition},
-        deadline::{CALL, CallError, LIST, call, within},
+        deadline::{CALL, CallError, call},
         secrets::{SecretError, fetch},
         status::update,
     },
@@ -141,11 +141,6 @@ impl Fleet {
     /// Checks whether the status does not reflect the current generation of the spec yet.
     pub fn is_new(&self) -> bool {
         self.object.status.as_ref().and_then(|status| status.observed_generation) != self.object.metadata.generation
-    }
-
-    /// Checks whether `other` has the same spec.
-    fn has_same_spec(&self, other: &Self) -> bool {
-        self.object.spec == other.object.spec
     }
 
     /// Returns the time between two reads of the inventory.
@@ -285,7 +280,7 @@ impl std::fmt::Debug for Fleets {
 
 impl Fleets {
     /// Creates the client for `namespaces`. An empty list means all namespaces.
-    pub fn new(client: &Client, namespaces: &[String]) -> Self {
+    pub(crate) fn new(client: &Client, namespaces: &[String]) -> Self {
         let apis = match namespaces {
             [] => vec![Api::all(client.clone())],
             names => names.iter().map(|name| Api::namespaced(client.clone(), name)).collect(),
@@ -293,21 +288,15 @@ impl Fleets {
         Self { apis, client: client.clone() }
     }
 
-    /// Lists the fleets. Skips a namespace for which the list is forbidden or not found.
-    ///
-    /// # Errors
-    /// [`CallError`] if a list fails for another reason, or if every namespace was skipped.
-    pub async fn all(&self) -> Result<Vec<Fleet>, CallError> {
-        let (mut all, mut closed) = (Vec::new(), Vec::new());
-        for api in &self.apis {
-            match within(LIST, "list the MysqlFleets", cache::list(api)).await {
-                Ok(found) => all.extend(found.into_iter().filter_map(Fleet::parsed)),
-                Err(error) if error.is_forbidden() || error.is_not_found() => closed.push(error),
-                Err(error) => return Err(error),
-            }
-        }
-        let all_closed = closed.len() == self.apis.len();
-        closed.pop().filter(|_| all_closed).map_or(Ok(all), Err)
+    /// Reads the fleet with this name, as the watch would deliver it.
+    #[cfg(test)]
+    pub(super) async fn read(&self, name: &str) -> Option<Fleet> {
+        cache::list(self.apis.first()?)
+            .await
+            .ok()?
+            .into_iter()
+            .filter_map(Fleet::parsed)
+            .find(|it| it.object.name_any() == name)
     }
 
     /// Starts one endless watch for each namespace, or a single one for all namespaces.
@@ -329,7 +318,7 @@ impl Fleets {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
+    pub(crate) async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
         let api: Api<cache::Trimmed<MysqlFleet>> =
             cache::lean(Api::namespaced(self.client.clone(), &fleet.key().namespace));
         let change = |object: &cache::Trimmed<MysqlFleet>| {
@@ -464,27 +453,14 @@ mod tests {
     async fn cached_fleet_is_not_current_after_a_spec_change_or_deletion() {
         let server = with_fleet();
         let fleets = Fleets::new(&server.client(), &[]);
-        let cached = fleets.all().await.unwrap().remove(0);
+        let cached = fleets.read("all").await.unwrap();
         assert!(fleets.is_current(&cached).await.unwrap());
         let mut object = server.object("mysqlfleets", "here", "all").unwrap();
         object["spec"]["interval"] = json!("30s");
         server.put("mysqlfleets", &object);
         assert!(!fleets.is_current(&cached).await.unwrap());
-        let cached = fleets.all().await.unwrap().remove(0);
+        let cached = fleets.read("all").await.unwrap();
         server.remove("mysqlfleets", "here", "all");
         assert!(!fleets.is_current(&cached).await.unwrap());
-    }
-
-    #[tokio::test]
-    async fn deleted_namespace_does_not_stop_fleets_in_other_namespaces() {
-        let server = with_fleet();
-        server.set_faults(|call| (call.namespace == "gone").then_some(Fault::Refuse(403)));
-        let found = |namespaces: &[&str]| {
-            let namespaces: Vec<_> = namespaces.iter().map(|name| (*name).to_owned()).collect();
-            let fleets = Fleets::new(&server.client(), &namespaces);
-            async move { fleets.all().await }
-        };
-        assert_eq!(found(&["gone", "here"]).await.unwrap().len(), 1);
-        assert!(found(&["gone"]).await.unwrap_err().is_forbidden(), "an installation without fleets gets an error");
     }
 }

@@ -36,7 +36,7 @@ use crate::{
         instances::{
             cause::{Cause, Problem},
             nodes::Nodes,
-            plan::{Plan, Step, plan_on},
+            plan::{Plan, Step, plan},
             protocol::Phase,
             role::State,
         },
@@ -351,7 +351,7 @@ impl InstanceController {
     fn plan(&mut self, cluster: &Cluster, observed: &Observed, state: &State, support: &Support) -> (Nodes, Plan) {
         let listed = self.nodes.as_ref().map(|nodes| Listed::clone(&nodes.borrow())).unwrap_or_default();
         let nodes = self.spreading.nodes(&listed, cluster, observed, state);
-        let mut plan = plan_on(state, &nodes);
+        let mut plan = plan(state, &nodes);
         self.spreading.note(&plan);
         plan.steps.retain(|step| state.spec.stopped || support.allows(step));
         let first = cluster.validate().err().or_else(|| support.problem.clone()).or_else(|| self.failure.clone());

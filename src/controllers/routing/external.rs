@@ -25,7 +25,7 @@ pub(crate) struct RouteSecret {
 
 impl RouteSecret {
     /// Creates a reader with an empty cache for Secrets in `namespace`.
-    pub fn new(client: &Client, namespace: &str) -> Self {
+    pub(crate) fn new(client: &Client, namespace: &str) -> Self {
         Self { api: Api::namespaced(client.clone(), namespace), cached: None }
     }
 
@@ -33,7 +33,7 @@ impl RouteSecret {
     ///
     /// # Errors
     /// [`SecretError`].
-    pub async fn read(&mut self, name: &str) -> Result<Loaded, SecretError> {
+    pub(crate) async fn read(&mut self, name: &str) -> Result<Loaded, SecretError> {
         let cached = self.cached.take().filter(|cached| cached.name() == name);
         let loaded = match cached {
             Some(cached) => match timeout(REREAD_TIMEOUT, fetch(&self.api, name)).await {

@@ -109,7 +109,7 @@ impl NameMatch {
 
     /// Returns how `name` matches a cluster with these servers, or `None` if it does not match. `called` is true if
     /// `name` is the cluster's own name.
-    pub fn of<'a>(name: &str, called: bool, servers: impl IntoIterator<Item = &'a ServerAddr>) -> Option<Self> {
+    pub(crate) fn of<'a>(name: &str, called: bool, servers: impl IntoIterator<Item = &'a ServerAddr>) -> Option<Self> {
         if called {
             return Some(Self::Name);
         }

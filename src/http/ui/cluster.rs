@@ -181,7 +181,7 @@ pub(super) fn page(found: &Cluster, data: &PageData) -> Page {
 
 /// Returns the failovers, switchovers and operations of a cluster, newest first.
 pub(super) fn entries(found: &Cluster, data: &PageData) -> Vec<Entry> {
-    let mut entries = history::named_entries(&found.records, &found.switchovers, &found.pod_names());
+    let mut entries = history::entries(&found.records, &found.switchovers, &found.pod_names());
     entries.extend(data.operations.get(&found.key).into_iter().flat_map(|all| all.iter()).map(operation));
     entries.sort_by_key(|entry| std::cmp::Reverse(entry.began));
     entries

@@ -38,15 +38,10 @@ pub struct Log {
 }
 
 impl Jobs {
-    /// Returns the result of the newest pod of the Job with this UID. If the Job has no pod, returns `Err` with the
+    /// Returns the newest pod of the Job with this UID. If the Job has no pod, returns `Err` with the
     /// last reason why one could not be created, however old that is. Returns `None` if neither is available.
     ///
     /// Pods are selected by the Job's UID, because its name is predictable and any pod could be labeled with it.
-    pub(crate) async fn pod_result(&self, namespace: &str, uid: &str) -> Option<Result<PodResult, String>> {
-        Some(self.newest_pod(namespace, uid).await?.map(|pod| pod_result(&pod)))
-    }
-
-    /// Like [`Self::pod_result`], but returns the pod itself.
     pub(crate) async fn newest_pod(&self, namespace: &str, uid: &str) -> Option<Result<Pod, String>> {
         let api: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("batch.kubernetes.io/controller-uid={uid}"));

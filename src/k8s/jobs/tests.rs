@@ -101,7 +101,7 @@ async fn a_job_is_created_once() {
 async fn job_without_a_pod_reports_its_newest_failed_create_event() {
     let server = ApiServer::new();
     let jobs = Jobs::new(&server.client(), setup());
-    assert_eq!(jobs.pod_result("prod", "uid").await, None);
+    assert_eq!(jobs.newest_pod("prod", "uid").await, None);
     for (name, time, message) in [("a", "10:01", "exceeded quota"), ("b", "10:00", "no such ServiceAccount")] {
         let mut event = json!({ "apiVersion": "v1", "kind": "Event", "reason": "FailedCreate", "message": message });
         event["metadata"] = json!({ "name": name, "namespace": "prod" });
@@ -110,7 +110,7 @@ async fn job_without_a_pod_reports_its_newest_failed_create_event() {
         server.put("events", &event);
     }
     assert_eq!(
-        jobs.pod_result("prod", "uid").await,
+        jobs.newest_pod("prod", "uid").await,
         Some(Err("exceeded quota".to_owned())),
         "the newest Event is used"
     );

@@ -311,16 +311,16 @@ fn cluster(server: &ApiServer, client: &Client, ports: FakePorts) {
     policy.servers = SERVERS.iter().map(|name| (addr(name), Default::default())).collect();
     policy.detection = Detection::of(Tier::Fast, None, false);
     let desired = Desired::new(policy, Some(addr(SERVERS[0])), Epoch(6));
-    let (looks, looks_receiver) = mpsc::channel(64);
+    let (probe_results, looks_receiver) = mpsc::channel(64);
     let (desired, desired_receiver) = watch::channel(desired);
     let (history, history_receiver) = watch::channel(History::default());
     let (view_sender, mut view) = watch::channel(None);
     let (watching, _) = watch::channel(ClusterProbeSchedule::default());
     let inputs = Inputs {
-        looks: looks_receiver,
+        probe_results: looks_receiver,
         desired: desired_receiver,
         history: history_receiver,
-        asks: mpsc::channel(1).1,
+        state_requests: mpsc::channel(1).1,
     };
     let (shown, shown_receiver) = watch::channel(None);
     let shower = StatusWriter::new(&low_priority_client(client), &key);
@@ -345,7 +345,7 @@ fn cluster(server: &ApiServer, client: &Client, ports: FakePorts) {
                     (None, Some(seen)) => Ok(Box::new(Observation { at, ..seen })),
                     (None, None) => continue,
                 };
-                looks.send((server, look)).await.unwrap();
+                probe_results.send((server, look)).await.unwrap();
             }
             sleep(Duration::from_millis(500)).await;
         }

@@ -129,7 +129,7 @@ async fn a_released_export_is_verified_and_read_whole() {
         // A finished export is recognized by its checksum, without a connection.
         deadline: Duration::ZERO,
     };
-    assert_eq!(save(&order).await.unwrap(), manifest);
+    assert_eq!(save(&order, &order.server).await.unwrap(), manifest);
     let file = std::fs::read(path("6b150e1", "export/errant.binlog")).unwrap();
     assert_eq!(binlog::file::select(&file, &order.extra).unwrap().1, order.extra);
 }

@@ -62,14 +62,9 @@ pub fn unrecorded<'a>(
     })
 }
 
-/// Returns all failovers and switchovers, newest first. A switchover without a MysqlFailover record is summarized from
+/// Returns all failovers and switchovers, newest first, with pods shown by name. A switchover without a MysqlFailover record is summarized from
 /// its `MysqlSwitchover`.
-pub fn entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover]) -> Vec<Entry> {
-    named_entries(records, switchovers, &PodNames::default())
-}
-
-/// Returns the same entries as [`entries`], with pods shown by name.
-pub fn named_entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover], pods: &PodNames) -> Vec<Entry> {
+pub fn entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover], pods: &PodNames) -> Vec<Entry> {
     let of_records = records.iter().map(|record| of_record(record).named(&pods.for_record(record)));
     let of_switchovers = unrecorded(records, switchovers).map(of_switchover).map(|entry| {
         let pods = pods.at(entry.began);

@@ -98,6 +98,7 @@ impl Parsed {
         Key::new(&self.resource, &self.namespace, name.unwrap_or(&self.name))
     }
 
+    /// Describes the request for the list of calls.
     pub fn call(&self, body: &Value) -> Call {
         let key = self.key(body);
         Call {
@@ -133,6 +134,7 @@ impl Requirement {
     }
 }
 
+/// Reads the verb and the object from the path and the query. Returns `None` for a path that names no resource.
 pub fn parse(head: &Parts) -> Option<Parsed> {
     let mut path = head.uri.path().trim_matches('/').split('/');
     let api_version = match path.next()? {

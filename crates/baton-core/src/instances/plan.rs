@@ -21,8 +21,8 @@ pub use self::storage::size_for_new_claim;
 use super::{
     cause::{Cause, Problem},
     nodes::Nodes,
-    role::{Role, State},
-    state::{self, Instance, Membership, Record, Revision},
+    role::State,
+    state::{Instance, Membership, Record, Revision},
 };
 use crate::model::{id::ServerAddr, version::Version};
 
@@ -101,13 +101,8 @@ pub struct Plan {
     pub head: Option<String>,
 }
 
-/// Plans the next changes of a cluster without a source, without regard to nodes.
-pub fn plan(state: &state::State) -> Plan {
-    plan_on(&State::new(state.clone(), Role::Primary, None), &Nodes::default())
-}
-
 /// Plans the next changes.
-pub fn plan_on(state: &State, nodes: &Nodes) -> Plan {
+pub fn plan(state: &State, nodes: &Nodes) -> Plan {
     let retain = |number: &u32| Step::RetainClaim(*number, "the standby has copied its source again".to_owned());
     let mut plan = Plan {
         steps: state.retired.iter().map(retain).collect(),

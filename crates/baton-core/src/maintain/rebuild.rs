@@ -168,7 +168,7 @@ pub struct DecisionInputs<'a> {
     /// The persisted semi-sync replicas.
     pub ackers: &'a BTreeSet<ServerAddr>,
     /// The result of the dedicated probe of each server in the cluster.
-    pub looks: &'a BTreeMap<ServerAddr, Result<CloneProbe, String>>,
+    pub probe_results: &'a BTreeMap<ServerAddr, Result<CloneProbe, String>>,
     /// Whether `spec.tls` requires verifying server certificates.
     pub verify: bool,
 }
@@ -288,7 +288,7 @@ pub fn check_eligibility(inputs: &DecisionInputs<'_>) -> Result<(), Refusal> {
 }
 
 fn probe_of<'a>(inputs: &DecisionInputs<'a>, addr: &ServerAddr) -> Result<&'a CloneProbe, Refusal> {
-    match inputs.looks.get(addr) {
+    match inputs.probe_results.get(addr) {
         Some(Ok(seen)) => Ok(seen),
         Some(Err(reason)) => Err(waits(format!("failed to probe {addr}: {reason}"))),
         None => Err(waits(format!("{addr} has not been probed"))),
@@ -378,7 +378,7 @@ fn check_identity<'a>(inputs: &DecisionInputs<'a>, recipient: &CloneProbe) -> Re
     if let Some(replica) = recipient.look.downstream.first() {
         return Err(waits(format!("{} replicates from {server} or reads its binary logs", replica.host)));
     }
-    for (addr, probe) in inputs.looks.iter().filter(|(addr, _)| **addr != inputs.one.server) {
+    for (addr, probe) in inputs.probe_results.iter().filter(|(addr, _)| **addr != inputs.one.server) {
         let Ok(seen) = probe else { continue };
         if seen.look.identity.uuid == *uuid {
             return Err(waits(format!("{addr} has the same server_uuid as the server to rebuild")));

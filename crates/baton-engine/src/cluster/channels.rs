@@ -18,13 +18,13 @@ use baton_core::{
 #[derive(Debug)]
 pub struct Inputs {
     /// Bounded queue of probe results.
-    pub looks: mpsc::Receiver<(ServerAddr, ProbeResult)>,
+    pub probe_results: mpsc::Receiver<(ServerAddr, ProbeResult)>,
     /// The spec and persisted status of the cluster.
     pub desired: watch::Receiver<Desired>,
     /// The cluster's MysqlFailover records, and the user requests that are still open.
     pub history: watch::Receiver<History>,
     /// Requests for a copy of the cluster state.
-    pub asks: mpsc::Receiver<StateRequest>,
+    pub state_requests: mpsc::Receiver<StateRequest>,
 }
 
 /// Output channels of a cluster's task.

@@ -101,10 +101,10 @@ impl Relocations {
 
 impl<W: ClusterPorts> Cluster<W> {
     /// Starts, takes over or advances the relocation for a failed intermediate primary.
-    pub(super) fn relocate(&mut self, now: Mono, until: Mono, outlook: &RepairPlan) {
-        if !outlook.free || !self.relocations.driver.may_start(now) {
-            return self.advance_task(now, until, outlook.free, |cluster, relocation: &mut RelocationRun| {
-                let called_for = outlook.lost.contains(&relocation.record().old_primary);
+    pub(super) fn relocate(&mut self, now: Mono, until: Mono, repair_plan: &RepairPlan) {
+        if !repair_plan.free || !self.relocations.driver.may_start(now) {
+            return self.advance_task(now, until, repair_plan.free, |cluster, relocation: &mut RelocationRun| {
+                let called_for = repair_plan.lost.contains(&relocation.record().old_primary);
                 relocation.pass(
                     &cluster.snapshot,
                     &Topology::of(&cluster.snapshot),
@@ -113,7 +113,7 @@ impl<W: ClusterPorts> Cluster<W> {
                 )
             });
         }
-        match (self.history.relocating.clone(), &outlook.begin) {
+        match (self.history.relocating.clone(), &repair_plan.begin) {
             (Some(record), _) if !self.finished_here(&record) => self.take_over(record),
             (_, Some((analysis, plan))) => self.begin_relocation(self.new_relocation(now, analysis, plan.clone())),
             _ => {}

@@ -124,7 +124,7 @@ impl<P: RebuildPort> Controller<P> {
             probes.extend(group.into_iter().cloned().zip(results));
         }
         rebuild::plan(&DecisionInputs {
-            looks: &probes,
+            probe_results: &probes,
             verify,
             account: self.ports.has_replication_account(),
             ..inputs
@@ -259,7 +259,7 @@ fn unprobed<'a>(spec: Spec<'a>, entry: &'a Quarantined) -> DecisionInputs<'a> {
         open: None,
         primary: None,
         ackers: &NO_REPLICAS,
-        looks: &NO_PROBES,
+        probe_results: &NO_PROBES,
         verify: false,
     }
 }

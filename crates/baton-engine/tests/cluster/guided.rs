@@ -205,8 +205,8 @@ impl Leader {
         let (_desired, desired) = watch::channel(Desired::new(policy, Some(addr("p")), Epoch(0)));
         let (history, read) = watch::channel(state.history());
         drop(state);
-        let (probes, looks) = mpsc::channel(64);
-        let inputs = Inputs { looks, desired, history: read, asks: mpsc::channel(1).1 };
+        let (probes, probe_results) = mpsc::channel(64);
+        let inputs = Inputs { probe_results, desired, history: read, state_requests: mpsc::channel(1).1 };
         let outputs = Outputs {
             view: watch::Sender::default(),
             watching: watch::Sender::default(),

@@ -142,12 +142,12 @@ impl Journal for World {
 pub struct Task {
     pub world: Arc<World>,
     pub servers: snapshot::Cluster,
-    pub looks: mpsc::Sender<(ServerAddr, baton_core::model::observation::ProbeResult)>,
+    pub probe_results: mpsc::Sender<(ServerAddr, baton_core::model::observation::ProbeResult)>,
     pub history: watch::Sender<History>,
     pub desired: watch::Sender<Desired>,
     pub view: watch::Receiver<Option<ClusterView>>,
     pub watching: watch::Receiver<ClusterProbeSchedule>,
-    pub asks: mpsc::Sender<StateRequest>,
+    pub state_requests: mpsc::Sender<StateRequest>,
 }
 
 impl Task {
@@ -185,16 +185,20 @@ impl Task {
         configure(&mut wanted);
         let (desired, desired_receiver) = watch::channel(wanted);
         let (history, history_receiver) = watch::channel(history);
-        let (looks, looks_receiver) = mpsc::channel(64);
-        let (asks, asks_receiver) = mpsc::channel(1);
+        let (probe_results, looks_receiver) = mpsc::channel(64);
+        let (state_requests, asks_receiver) = mpsc::channel(1);
         let (view_sender, view) = watch::channel(None);
         let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
-        let inputs =
-            Inputs { looks: looks_receiver, desired: desired_receiver, history: history_receiver, asks: asks_receiver };
+        let inputs = Inputs {
+            probe_results: looks_receiver,
+            desired: desired_receiver,
+            history: history_receiver,
+            state_requests: asks_receiver,
+        };
         let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
         let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
         tokio::spawn(Cluster::new(key, "b", Arc::clone(&world), inputs, outputs).run());
-        Self { world, servers, looks, history, desired, view, watching, asks }
+        Self { world, servers, probe_results, history, desired, view, watching, state_requests }
     }
 
     /// Sends a probe result for every server, `rounds` times.
@@ -208,7 +212,7 @@ impl Task {
                     (None, Some(seen)) => Ok(Box::new(Observation { at, ..seen.clone() })),
                     (None, None) => continue,
                 };
-                self.looks.send((server.clone(), look)).await.unwrap();
+                self.probe_results.send((server.clone(), look)).await.unwrap();
                 sleep(Duration::from_millis(5)).await;
             }
             sleep(Duration::from_millis(100)).await;
@@ -218,7 +222,7 @@ impl Task {
     /// Requests a copy of the task's current state.
     pub async fn picture(&self) -> Arc<ClusterState> {
         let (ask, answer) = oneshot::channel();
-        self.asks.send(ask).await.unwrap();
+        self.state_requests.send(ask).await.unwrap();
         answer.await.unwrap()
     }
 

@@ -79,7 +79,7 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy, ready_ms: 
     pause(delay_ms).await;
     let gate = Arc::new(Gate::default());
     let ports = Arc::new(Ports::new(Arc::clone(&sim), Arc::clone(&process)));
-    let (looks, seen) = mpsc::channel(PROBE_QUEUE);
+    let (probe_results, seen) = mpsc::channel(PROBE_QUEUE);
     let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
     sim.with(|state| {
         state.spec_changes().write(&mut policy);
@@ -91,7 +91,8 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy, ready_ms: 
     let mut paces = Vec::new();
     for server in &sim.with(|state| state.probed(&policy)) {
         let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &ClusterProbeSchedule::default()));
-        let probe = probes::watch(Arc::clone(&sim), Arc::clone(&process), server.clone(), receiver, looks.clone());
+        let probe =
+            probes::watch(Arc::clone(&sim), Arc::clone(&process), server.clone(), receiver, probe_results.clone());
         tasks.push(spawn(&sim, &gate, probe));
         paces.push((server.clone(), pace));
     }

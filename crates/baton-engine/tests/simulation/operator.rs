@@ -189,15 +189,15 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     let (desired_receiver, watched) =
         (desired.engine.subscribe(), desired.rebuild.as_ref().map(watch::Sender::subscribe));
     let (history, history_receiver) = watch::channel(history);
-    let (looks, looks_receiver) = mpsc::channel(PROBE_QUEUE);
+    let (probe_results, looks_receiver) = mpsc::channel(PROBE_QUEUE);
     let (view_sender, mut view) = watch::channel(None);
     let (watching_sender, watching) = watch::channel(ClusterProbeSchedule::default());
     let ports = Arc::new(Ports::new(Arc::clone(sim), Arc::clone(&process)));
     let inputs = Inputs {
-        looks: looks_receiver,
+        probe_results: looks_receiver,
         desired: desired_receiver,
         history: history_receiver,
-        asks: mpsc::channel(1).1,
+        state_requests: mpsc::channel(1).1,
     };
     let outputs = Outputs { view: view_sender, watching: watching_sender, picture: watch::Sender::default() };
     sim.with(|state| {
@@ -223,7 +223,8 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
     let mut paces = Vec::new();
     for server in &probed {
         let (pace, receiver) = watch::channel(ProbeSchedule::of(server, &ClusterProbeSchedule::default()));
-        let probe = probes::watch(Arc::clone(sim), Arc::clone(&process), server.clone(), receiver, looks.clone());
+        let probe =
+            probes::watch(Arc::clone(sim), Arc::clone(&process), server.clone(), receiver, probe_results.clone());
         tasks.push(spawn(sim, gate, probe));
         paces.push((server.clone(), pace));
     }

@@ -26,11 +26,7 @@ pub(crate) const POSITION: &str = "SET time_zone = '+00:00'; \
     SELECT @@global.gtid_executed AS executed, @@global.gtid_purged AS purged, @@global.gtid_mode AS gtid_mode; \
     SELECT @@global.read_only OR @@global.offline_mode AS fenced";
 
-/// Asks for a heartbeat every 10 s, without which the server would not notice that an idle reader is gone.
-pub(crate) const HEARTBEATS: &str =
-    "SET @source_heartbeat_period = 10000000000, @master_heartbeat_period = 10000000000";
-
-/// Prepares a session for following the binary log. The reader accepts checksums, gets [`HEARTBEATS`], and may pause for
-/// an hour.
+/// Prepares a session for following the binary log. The reader accepts checksums, and may pause for an hour. It gets a
+/// heartbeat every 10 s, without which the server would not notice that an idle reader is gone.
 pub(crate) const FOLLOWER: &str = "SET @source_binlog_checksum = 'ALL', @master_binlog_checksum = 'ALL', \
     @source_heartbeat_period = 10000000000, @master_heartbeat_period = 10000000000, SESSION net_write_timeout = 3600";

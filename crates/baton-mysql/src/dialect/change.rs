@@ -99,21 +99,6 @@ pub(crate) fn fewer_connections(fewer: u32) -> String {
     format!("SET GLOBAL max_connections = @@GLOBAL.max_connections - {fewer}")
 }
 
-/// Starts all receiver threads.
-pub fn start_receiver(version: Version) -> String {
-    threads(version, "START", " IO_THREAD")
-}
-
-/// Stops all applier threads.
-pub fn stop_applier(version: Version) -> String {
-    threads(version, "STOP", " SQL_THREAD")
-}
-
-/// Starts all applier threads.
-pub fn start_applier(version: Version) -> String {
-    threads(version, "START", " SQL_THREAD")
-}
-
 /// Lists two kinds of applier threads. Rows with `applies = 0` are coordinators that have read and dispatched the whole
 /// relay log. Rows with `applies = 1` are workers that are in the middle of a transaction.
 pub const APPLIERS: &str = "SELECT PROCESSLIST_ID AS id, 0 AS applies FROM performance_schema.threads \
@@ -128,11 +113,6 @@ const COORDINATORS: &str = "SELECT PROCESSLIST_ID AS id FROM performance_schema.
 /// Stops receivers and appliers.
 pub fn stop_replication(version: Version) -> String {
     threads(version, "STOP", "")
-}
-
-/// Starts receivers and appliers.
-pub(crate) fn start_replication(version: Version) -> String {
-    threads(version, "START", "")
 }
 
 /// Builds `RESET REPLICA ALL` for one channel, which removes its configuration and its relay logs.

@@ -68,10 +68,7 @@ fn replication(version: Version) -> Vec<(&'static str, String)> {
     let named = Repoint { channel: "o'ne".to_owned(), tls, ..plain.clone() };
     vec![
         ("stop receiver", change::stop_receiver(version)),
-        ("start receiver", change::start_receiver(version)),
-        ("start applier", change::start_applier(version)),
         ("stop replication", change::stop_replication(version)),
-        ("start replication", change::start_replication(version)),
         ("appliers at rest and at work", change::APPLIERS.to_owned()),
         ("forget source", change::reset_replica(version, "")),
         ("forget source of a channel", change::reset_replica(version, "o'ne")),
@@ -82,7 +79,6 @@ fn replication(version: Version) -> Vec<(&'static str, String)> {
         ("replication settings", change::replication_settings(version, "", 2000)),
         ("net timeout", change::net_timeout(version, 4)),
         ("more connections", change::connections(10)),
-        ("stop applier", change::stop_applier(version)),
         ("delay", change::delay(version, "", 60)),
     ]
 }

@@ -57,7 +57,7 @@ impl ActionContext<'_> {
 
     /// Returns the definitions of this cluster's channels, as last read from the server's configuration.
     fn own_definitions(&self) -> Vec<&Definition> {
-        let channels = self.main.cache.beside.survey.iter().flat_map(|survey| &survey.channels);
+        let channels = self.main.cache.check_results.survey.iter().flat_map(|survey| &survey.channels);
         channels.filter(|channel| !self.scope.is_outside(self.addr, &channel.name, channel.source.as_ref())).collect()
     }
 

@@ -208,7 +208,8 @@ impl ActionContext<'_> {
     /// `read_only` does not stop an event with a privileged definer. A failure does not block the recovery, because a
     /// later reconcile pass tries again.
     pub(super) async fn demote_events(&mut self) {
-        let survey = self.main.cache.beside.survey.clone().filter(|_| self.scope.primary.as_ref() == Some(self.addr));
+        let survey =
+            self.main.cache.check_results.survey.clone().filter(|_| self.scope.primary.as_ref() == Some(self.addr));
         let Some(survey) = survey.filter(|survey| survey.events.scheduler && !self.version().has_super_read_only())
         else {
             return;

@@ -36,7 +36,7 @@ impl ProbeResult {
 }
 
 pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> Setup {
-    let checks = &cache.beside;
+    let checks = &cache.check_results;
     let is_zero = |name: &str| cache.status.iter().any(|(found, value)| found == name && value == "0");
     let probed = Setup {
         is_unwritten: is_zero("binlog_cache_use") && is_zero("binlog_stmt_cache_use"),

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::{
-    controllers::cluster::validation::Desired,
+    controllers::cluster::{reconcile::SECRETS_EVERY, validation::Desired},
     testing::api_server::{ApiServer, Fault, Verb},
 };
 
@@ -128,7 +128,6 @@ async fn missing_secret_is_reported_with_a_hint_and_used_once_created() {
     assert_eq!(problem.category, "SecretMissing");
     assert!(problem.message.contains("create it"), "{}", problem.message);
     put_secret(&server, "YQ==");
-    fixture.controller.reread_secrets(&ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() });
     fixture.desired("shop").await;
     let reads = server.calls().iter().filter(|call| call.resource == "secrets").count();
     assert!(reads <= 3, "no hot loop: {reads} reads");
@@ -143,7 +142,7 @@ async fn changed_secret_keeps_the_previous_account_as_a_fallback() {
     let mut fixture = Fixture::start(&server);
     fixture.desired("shop").await;
     put_secret(&server, "bmV3");
-    fixture.controller.reread_secrets(&ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() });
+    sleep(SECRETS_EVERY).await;
     let connect = fixture.desired("shop").await.connect;
     assert_eq!(connect.account.password.expose_secret(), "new");
     assert_eq!(connect.account_before.unwrap().password.expose_secret(), "old");
@@ -153,7 +152,7 @@ async fn changed_secret_keeps_the_previous_account_as_a_fallback() {
     secret["data"]["replication-username"] = json!("cmVwbA==");
     secret["data"]["replication-password"] = json!("cmVwbA==");
     server.put("secrets", &secret);
-    fixture.controller.reread_secrets(&ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() });
+    sleep(SECRETS_EVERY).await;
     let connect = fixture.desired("shop").await.connect;
     assert_eq!(connect.account_before.unwrap().password.expose_secret(), "old");
 }
@@ -268,7 +267,7 @@ async fn api_server_outage_sends_no_changes_and_watches_resume_afterwards() {
     fixture.desired("shop").await;
     server.set_faults(|_| Some(Fault::Refuse(503)));
     server.cut_watches();
-    fixture.controller.reread_secrets(&ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() });
+    sleep(SECRETS_EVERY).await;
     fixture.assert_no_change().await;
     put_cluster(&server, "shop", 1, &servers("db-2"));
     server.compact();

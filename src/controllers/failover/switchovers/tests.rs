@@ -84,7 +84,7 @@ async fn finished_switchover_for_a_deleted_pod_is_garbage_collected() {
     let switchovers = Switchovers::new(&server.client(), "default");
     let cluster = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
     let requested = switchovers.before_deletion(&cluster, "uid", (&addr("p"), "0f3c-9a"), &addr("r1")).await;
-    assert_eq!(requested.unwrap(), "shop-deletion-0f3c");
+    assert!(matches!(requested.unwrap(), DeletionSwitchover::Created(name) if name == "shop-deletion-0f3c"));
     let mut object = server.object("mysqlswitchovers", "default", "shop-deletion-0f3c").unwrap();
     let ended = json!({ "type": "Ready", "status": "True", "reason": "Succeeded", "message": "",
         "lastTransitionTime": "2026-01-01T00:00:00Z" });
@@ -187,7 +187,7 @@ async fn switchover_before_a_deletion_is_repeated_only_after_a_rollback() {
     let switchovers = Switchovers::new(&server.client(), "default");
     let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
     let (from, to) = (addr("p"), addr("r1"));
-    let next = async |pod: &str| switchovers.repeat_before_deletion(&key, "uid", (&from, pod), &to).await.unwrap();
+    let next = async |pod: &str| switchovers.before_deletion(&key, "uid", (&from, pod), &to).await.unwrap();
     let end = |name: &str, phase: &str| {
         let mut object = server.object("mysqlswitchovers", "default", name).unwrap();
         object["status"] = json!({ "phase": phase });

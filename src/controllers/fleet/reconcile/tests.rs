@@ -16,7 +16,7 @@ async fn fleet(server: &ApiServer, template: &Value, source: &Value) -> Fleet {
     let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet",
         "metadata": { "name": "all", "namespace": "default" }, "spec": spec });
     server.put("mysqlfleets", &object);
-    Fleets::new(&server.client(), &[]).all().await.unwrap().remove(0)
+    Fleets::new(&server.client(), &[]).read("all").await.unwrap()
 }
 
 fn seeds(names: &[&str]) -> Value {

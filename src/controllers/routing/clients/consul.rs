@@ -70,7 +70,7 @@ impl ConsulKeys {
     ///
     /// # Errors
     /// [`ConsulError`]. If the response was lost, the keys may have been updated anyway.
-    pub async fn point_to(&self, to: &ServerAddr, epoch: u64, limit: Duration) -> Result<bool, ConsulError> {
+    pub(crate) async fn point_to(&self, to: &ServerAddr, epoch: u64, limit: Duration) -> Result<bool, ConsulError> {
         let work = async {
             let wanted = self.wanted(to).await?;
             let mut tries = 0;

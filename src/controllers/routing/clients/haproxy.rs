@@ -56,7 +56,7 @@ impl BackendServer {
     ///
     /// # Errors
     /// [`HaProxyError`]. If the response was lost, the address may have been changed anyway.
-    pub async fn point_to(&self, to: &ServerAddr, limit: Duration) -> Result<bool, HaProxyError> {
+    pub(crate) async fn point_to(&self, to: &ServerAddr, limit: Duration) -> Result<bool, HaProxyError> {
         let host = IpAddr::from_str(to.host()).map_err(|_| HaProxyError::NotAnAddress(to.clone()))?;
         let wanted = Some((host, to.port()));
         // Stop polling before the timeout, so that the error for a rejected command can quote HAProxy's reply.

@@ -78,7 +78,7 @@ impl AdminInterface {
     ///
     /// # Errors
     /// [`ProxySqlError`]. If the response was lost, the hostgroups may have been updated anyway.
-    pub async fn point_to(&self, groups: &[Group], limit: Duration) -> Result<bool, ProxySqlError> {
+    pub(crate) async fn point_to(&self, groups: &[Group], limit: Duration) -> Result<bool, ProxySqlError> {
         let failed = |error| ProxySqlError::Failed(self.address.clone(), error);
         let work = async {
             let mut conn = self.connect().await?;

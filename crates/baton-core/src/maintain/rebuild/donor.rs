@@ -22,7 +22,9 @@ pub(super) fn choose<'a>(
     (primary_addr, primary): (&'a ServerAddr, &'a CloneProbe),
 ) -> Result<(&'a ServerAddr, String), Refusal> {
     let (mut eligible, mut reasons) = (Vec::new(), Vec::new());
-    for (addr, probe) in inputs.looks.iter().filter(|(addr, _)| *addr != primary_addr && **addr != inputs.one.server) {
+    for (addr, probe) in
+        inputs.probe_results.iter().filter(|(addr, _)| *addr != primary_addr && **addr != inputs.one.server)
+    {
         let obstacle = match probe {
             Ok(seen) => match check_replica(inputs, addr, seen, (primary_addr, primary)) {
                 Ok(lag_s) => match check_compatibility(addr, seen, recipient, primary) {

@@ -28,7 +28,7 @@ struct Fixture {
     primary: Option<ServerAddr>,
     writable: bool,
     ackers: BTreeSet<ServerAddr>,
-    looks: BTreeMap<ServerAddr, Result<CloneProbe, String>>,
+    probe_results: BTreeMap<ServerAddr, Result<CloneProbe, String>>,
     verify: bool,
 }
 
@@ -89,7 +89,7 @@ fn fixture() -> Fixture {
         primary: Some(addr("p")),
         writable: true,
         ackers: BTreeSet::new(),
-        looks: ["p", "r1", "r2", "x"].map(seen).into(),
+        probe_results: ["p", "r1", "r2", "x"].map(seen).into(),
         verify: false,
     }
 }
@@ -106,13 +106,13 @@ impl Fixture {
             open: self.open.as_deref(),
             primary: self.primary.as_ref().map(|addr| (addr, self.writable)),
             ackers: &self.ackers,
-            looks: &self.looks,
+            probe_results: &self.probe_results,
             verify: self.verify,
         })
     }
 
     fn seen(&mut self, name: &str) -> &mut CloneProbe {
-        self.looks.get_mut(&addr(name)).unwrap().as_mut().unwrap()
+        self.probe_results.get_mut(&addr(name)).unwrap().as_mut().unwrap()
     }
 }
 
@@ -143,7 +143,7 @@ fn old_primary_is_rebuilt_if_all_preconditions_hold() {
     assert_eq!((plan.recipient, plan.uuid), (addr("x"), uuid(4)));
     assert_eq!((plan.donor, plan.note), (addr("r1"), String::new()));
     assert_eq!(plan.extra, transactions(4, 3));
-    assert_eq!(plan.allowed, fixture.looks[&addr("x")].as_ref().unwrap().look.executed);
+    assert_eq!(plan.allowed, fixture.probe_results[&addr("x")].as_ref().unwrap().look.executed);
 }
 
 #[test]
@@ -197,8 +197,10 @@ fn rebuild_requires_a_writable_primary() {
         ("the primary is unknown", |fixture| fixture.primary = None),
         ("x:3306 is the primary, which is never rebuilt", |fixture| fixture.primary = Some(addr("x"))),
         ("the primary p:3306 is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("p")))),
-        ("failed to probe p:3306: gone", |fixture| drop(fixture.looks.insert(addr("p"), Err("gone".to_owned())))),
-        ("p:3306 has not been probed", |fixture| drop(fixture.looks.remove(&addr("p")))),
+        ("failed to probe p:3306: gone", |fixture| {
+            drop(fixture.probe_results.insert(addr("p"), Err("gone".to_owned())))
+        }),
+        ("p:3306 has not been probed", |fixture| drop(fixture.probe_results.remove(&addr("p")))),
         ("the primary p:3306 is not writable, or is itself a replica", |fixture| fixture.writable = false),
         ("the primary p:3306 is not writable, or is itself a replica", |fixture| {
             fixture.seen("p").look.settings.read_only = true
@@ -222,7 +224,9 @@ fn rebuild_requires_a_writable_primary() {
 #[test]
 fn rebuild_is_refused_if_the_server_changed_since_its_quarantine() {
     let cases: [(&str, Change); 14] = [
-        ("failed to probe x:3306: gone", |fixture| drop(fixture.looks.insert(addr("x"), Err("gone".to_owned())))),
+        ("failed to probe x:3306: gone", |fixture| {
+            drop(fixture.probe_results.insert(addr("x"), Err("gone".to_owned())))
+        }),
         ("the MySQL version of x:3306 has changed", |fixture| {
             fixture.seen("x").look.identity.version = "9.7.5".parse().unwrap();
         }),
@@ -309,7 +313,7 @@ fn donor_is_a_current_replica_without_errant_transactions() {
         "a replica that sends no semi-sync ACKs is preferred"
     );
     let changes: [(&str, Change); 14] = [
-        ("probe failed: gone", |fixture| drop(fixture.looks.insert(addr("r1"), Err("gone".to_owned())))),
+        ("probe failed: gone", |fixture| drop(fixture.probe_results.insert(addr("r1"), Err("gone".to_owned())))),
         ("the server is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("r1")))),
         ("the server is being rebuilt", |fixture| assert!(fixture.policy.rebuilding.insert(addr("r1")))),
         ("not exactly one replication channel", |fixture| fixture.seen("r1").look.channels.clear()),
@@ -345,7 +349,7 @@ fn donor_is_a_current_replica_without_errant_transactions() {
         assert!(note.contains(&format!("r1:3306: {reason}")), "{reason}: {note}");
         assert_eq!(donor(change).0, "r2:3306", "{reason}");
     }
-    let alone = donor(|fixture| fixture.looks.retain(|one, _| *one == addr("p") || *one == addr("x")));
+    let alone = donor(|fixture| fixture.probe_results.retain(|one, _| *one == addr("p") || *one == addr("x")));
     assert_eq!(alone.1, "cloning the primary, because no replica can be the donor: the cluster has no other replica");
 }
 
@@ -388,8 +392,8 @@ fn donor_and_recipient_must_be_compatible() {
     // `CLONE` does not accept IPv6 addresses.
     let mut fixture = fixture();
     let v6: ServerAddr = "[2001:db8::1]:3306".parse().unwrap();
-    let replica = fixture.looks.remove(&addr("r1")).unwrap();
-    fixture.looks.remove(&addr("r2"));
-    fixture.looks.insert(v6, replica);
+    let replica = fixture.probe_results.remove(&addr("r1")).unwrap();
+    fixture.probe_results.remove(&addr("r2"));
+    fixture.probe_results.insert(v6, replica);
     assert_eq!(fixture.plan().unwrap().donor, addr("p"));
 }

@@ -10,7 +10,7 @@ use super::{
 use crate::instances::{
     cause::{Cause, Problem},
     nodes::Nodes,
-    plan::{Plan, Step, plan_on, size_for_new_claim},
+    plan::{Plan, Step, plan, size_for_new_claim},
     protocol::{CloneProgress, Phase, Report, Volume},
     role::State,
     state::{self, Check, Data, Instance, Membership, Record, Revision, Switchover},
@@ -31,7 +31,7 @@ pub(super) struct Status {
 impl World {
     pub(super) fn reconcile(&mut self) {
         let state = self.state();
-        self.plan = plan_on(&state, &Nodes::default());
+        self.plan = plan(&state, &Nodes::default());
         self.check_invariants(&state);
         if self.fails() {
             return;

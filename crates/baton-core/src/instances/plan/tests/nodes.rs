@@ -5,7 +5,7 @@ use crate::instances::{
     cause::{Cause, Problem},
     exposure::{Domain, predict},
     nodes::{Node, Nodes, Placement},
-    plan::{Step, plan_on},
+    plan::{Step, plan},
     protocol::Phase,
     role::{Role, State},
     state::{Data, Instance, Membership},
@@ -52,11 +52,11 @@ fn strand(state: &mut State, nodes: &mut Nodes) {
 fn crowded_replica_gets_a_new_pod_once_and_is_then_replaced() {
     let (state, mut nodes) = cluster(&["a", "b", "a"]);
     nodes.placements.get_mut(&3).unwrap().pinned = false;
-    assert!(matches!(plan_on(&state, &nodes).steps[..], [Step::DeletePod(3, _)]));
+    assert!(matches!(plan(&state, &nodes).steps[..], [Step::DeletePod(3, _)]));
     nodes.sent_back.insert(3);
-    assert_eq!(plan_on(&state, &nodes).steps, [Step::CreateClaim(4), Step::CreatePod(4)]);
+    assert_eq!(plan(&state, &nodes).steps, [Step::CreateClaim(4), Step::CreatePod(4)]);
     nodes.all.get_mut("c").unwrap().suitable = false;
-    assert_eq!(plan_on(&state, &nodes).steps, []);
+    assert_eq!(plan(&state, &nodes).steps, []);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn replacement_stays_only_on_a_better_node() {
     for (node, membership) in [("c", Membership::Pending), ("b", Membership::Leaving)] {
         let (mut state, mut nodes) = cluster(&["a", "b", "a"]);
         add(&mut state, &mut nodes, node);
-        let plan = plan_on(&state, &nodes);
+        let plan = plan(&state, &nodes);
         assert_eq!((plan.records[&3].membership, plan.records[&4].membership), (Membership::Member, membership));
         assert_eq!(plan.spreading_failed, node == "b");
     }
@@ -75,7 +75,7 @@ fn move_continues_while_its_donor_lags() {
     let (mut state, mut nodes) = cluster(&["a", "b", "a"]);
     add(&mut state, &mut nodes, "c");
     state.instances[1].server.as_mut().unwrap().caught_up = false;
-    assert_eq!(plan_on(&state, &nodes).records[&4].membership, Membership::Pending);
+    assert_eq!(plan(&state, &nodes).records[&4].membership, Membership::Pending);
 }
 
 #[test]
@@ -91,11 +91,11 @@ fn architecture_is_required_only_while_a_node_has_it() {
 fn instance_of_a_drained_node_is_replaced_if_a_node_is_free_and_stays_until_then() {
     let (mut state, mut nodes) = cluster(&["a", "b", "c"]);
     strand(&mut state, &mut nodes);
-    assert_eq!(plan_on(&state, &nodes).steps, []);
+    assert_eq!(plan(&state, &nodes).steps, []);
     nodes.all.insert("d".to_owned(), nodes.all["a"].clone());
-    assert_eq!(plan_on(&state, &nodes).steps, [Step::CreateClaim(4), Step::CreatePod(4)]);
+    assert_eq!(plan(&state, &nodes).steps, [Step::CreateClaim(4), Step::CreatePod(4)]);
     add(&mut state, &mut nodes, "d");
-    let memberships = Vec::from_iter(plan_on(&state, &nodes).records.into_values().map(|it| it.membership));
+    let memberships = Vec::from_iter(plan(&state, &nodes).records.into_values().map(|it| it.membership));
     assert_eq!(memberships[2..], [Membership::Member, Membership::Pending]);
 }
 
@@ -106,7 +106,7 @@ fn instance_that_its_own_node_refuses_is_replaced_if_its_volume_cannot_follow() 
     nodes.all.get_mut("c").unwrap().draining = false;
     let mut moves = |nodes: &Nodes, age_ms| {
         state.instances[2].last_fault = Some((Cause::Unschedulable, age_ms));
-        plan_on(&state, nodes).moving.contains(&3)
+        plan(&state, nodes).moving.contains(&3)
     };
     nodes.all.insert("d".to_owned(), nodes.all["a"].clone());
     assert!(!moves(&nodes, 30_000), "a new pod would be refused too");
@@ -120,9 +120,9 @@ fn instance_that_its_own_node_refuses_is_replaced_if_its_volume_cannot_follow() 
 fn single_instance_is_cloned_if_its_node_would_refuse_the_updated_pod() {
     let (mut state, mut nodes) = cluster(&["a"]);
     nodes.all.get_mut("a").unwrap().suitable = false;
-    assert_eq!(plan_on(&state, &nodes).steps, []);
+    assert_eq!(plan(&state, &nodes).steps, []);
     state.instances[0].pod.as_mut().unwrap().hash = "earlier".to_owned();
-    assert_eq!(plan_on(&state, &nodes).steps, [Step::CreateClaim(2), Step::CreatePod(2)]);
+    assert_eq!(plan(&state, &nodes).steps, [Step::CreateClaim(2), Step::CreatePod(2)]);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn cordon_moves_an_instance_only_if_writes_need_every_one() {
     for (placed, moves) in [(&["a"][..], true), (&["a", "b"], true), (&["a", "b", "c"], false)] {
         let (state, mut nodes) = cluster(placed);
         nodes.all.get_mut("a").unwrap().draining = true;
-        assert_eq!(!plan_on(&state, &nodes).steps.is_empty(), moves, "{placed:?}");
+        assert_eq!(!plan(&state, &nodes).steps.is_empty(), moves, "{placed:?}");
     }
 }
 
@@ -142,9 +142,9 @@ fn instance_without_data_is_given_up_on_a_drained_node_or_another_architecture()
         let (mut state, mut nodes) = cluster(&["a", "b"]);
         state.spec.count = 3;
         add(&mut state, &mut nodes, "c");
-        assert_eq!(plan_on(&state, &nodes).records[&3].membership, Membership::Pending);
+        assert_eq!(plan(&state, &nodes).records[&3].membership, Membership::Pending);
         mishap(&mut state, &mut nodes);
-        assert_eq!(plan_on(&state, &nodes).records[&3].membership, Membership::Leaving);
+        assert_eq!(plan(&state, &nodes).records[&3].membership, Membership::Leaving);
     }
 }
 
@@ -155,7 +155,7 @@ fn slow_scheduling_is_progress_for_fifteen_minutes() {
     state.spec.replace_after_ms = u64::MAX;
     let mut after = |age_ms| {
         state.instances[2].last_fault = Some((Cause::Unschedulable, age_ms));
-        plan_on(&state, &nodes)
+        plan(&state, &nodes)
     };
     let plan = after(899_000);
     assert_eq!(
@@ -169,7 +169,7 @@ fn slow_scheduling_is_progress_for_fifteen_minutes() {
 fn primary_that_the_kubelet_stops_loses_its_pod() {
     let (mut state, nodes) = cluster(&["a", "b", "c"]);
     state.instances.iter_mut().for_each(|instance| instance.report.as_mut().unwrap().phase = Phase::Stopping);
-    assert!(matches!(plan_on(&state, &nodes).steps[..], [Step::DeletePod(1, _)]));
+    assert!(matches!(plan(&state, &nodes).steps[..], [Step::DeletePod(1, _)]));
 }
 
 #[test]
@@ -239,12 +239,12 @@ fn pair_with_auto_survives_a_node_only_while_it_is_protected() {
 fn pair_with_auto_restarts_and_removes_its_only_semi_sync_replica() {
     let (mut state, nodes) = pair_with_auto();
     state.instances[1].pod.as_mut().unwrap().hash = "outdated".to_owned();
-    assert!(matches!(plan_on(&state, &nodes).steps[..], [Step::DeletePod(2, _)]));
+    assert!(matches!(plan(&state, &nodes).steps[..], [Step::DeletePod(2, _)]));
 
     let (mut state, nodes) = pair_with_auto();
     (state.spec.count, state.instances[1].record.membership) = (1, Membership::Leaving);
     state.instances[1].server.as_mut().unwrap().promotable = false;
-    assert!(matches!(plan_on(&state, &nodes).steps[..], [Step::DeleteClaim(2)]));
+    assert!(matches!(plan(&state, &nodes).steps[..], [Step::DeleteClaim(2)]));
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn listed_replica_is_removed_only_after_the_other_one_has_replaced_it() {
     (primary.may_run_alone, primary.acking) = (true, 1);
     let leaving = state.instances[2].server.as_mut().unwrap();
     (leaving.promotable, leaving.acks) = (false, false);
-    assert_eq!(plan_on(&state, &nodes).steps, []);
+    assert_eq!(plan(&state, &nodes).steps, []);
     state.instances[2].server.as_mut().unwrap().listed = false;
-    assert_eq!(plan_on(&state, &nodes).steps, [Step::DeleteClaim(3)]);
+    assert_eq!(plan(&state, &nodes).steps, [Step::DeleteClaim(3)]);
 }

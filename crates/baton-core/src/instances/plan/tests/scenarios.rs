@@ -4,12 +4,19 @@ use super::world::{Counts, Database, Disk, GIB, OUTSIDE, Pod, World, claim, revi
 use crate::{
     instances::{
         cause::Cause,
-        plan::{Plan, Step, plan},
+        nodes::Nodes,
+        plan::{Plan, Step},
         protocol::{Phase, Report},
+        role::{Role, State},
         state::{self, Membership},
     },
     report::share::Share,
 };
+
+/// Plans a cluster that has no source, without regard to nodes.
+fn plan(state: &state::State) -> Plan {
+    crate::instances::plan::plan(&State::new(state.clone(), Role::Primary, None), &Nodes::default())
+}
 
 const OLD: &str = "8.0.40";
 const NEW: &str = "8.4.2";

@@ -4,7 +4,7 @@ use super::world::{World, revision};
 use crate::instances::{
     cause::Cause,
     nodes::Nodes,
-    plan::{Step, plan_on},
+    plan::{Step, plan},
     role::{Role, State},
     state::{Instance, Membership, Switchover},
 };
@@ -143,7 +143,7 @@ fn only_the_primary_side_switches_over_and_only_a_standby_moves_its_head() {
     let moves = |role, switchover| {
         let mut state = world.state();
         (state.role, state.switchover, state.spec.manual) = (role, switchover, false);
-        let plan = plan_on(&state, &Nodes::default());
+        let plan = plan(&state, &Nodes::default());
         (matches!(plan.steps[..], [Step::SwitchOver(_)]), plan.head.is_some())
     };
     assert_eq!(moves(Role::Primary, Switchover::Idle), (true, false));
@@ -161,7 +161,7 @@ fn first_server_waits_until_the_role_is_known() {
     for (role, steps) in [(Role::Undecided, vec![]), (Role::Copying, vec![Step::Bootstrap(1)])] {
         let mut state = world.state();
         (state.role, state.spec.paused) = (role, false);
-        assert_eq!(plan_on(&state, &Nodes::default()).steps, steps);
+        assert_eq!(plan(&state, &Nodes::default()).steps, steps);
     }
 }
 

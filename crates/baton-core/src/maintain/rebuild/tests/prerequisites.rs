@@ -56,7 +56,7 @@ fn instance_that_only_baton_fenced_is_not_rebuilt_and_its_commits_stay_unconfirm
 
 #[test]
 fn cloning_the_primary_requires_a_replication_account() {
-    let alone = |fixture: &mut Fixture| fixture.looks.retain(|one, _| *one == addr("p") || *one == addr("x"));
+    let alone = |fixture: &mut Fixture| fixture.probe_results.retain(|one, _| *one == addr("p") || *one == addr("x"));
     assert_eq!(donor(alone).0, "p:3306");
     let message = refusal(|fixture| {
         alone(fixture);
