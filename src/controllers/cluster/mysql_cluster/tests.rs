@@ -266,8 +266,8 @@ async fn api_server_outage_sends_no_changes_and_watches_resume_afterwards() {
     let mut fixture = Fixture::start(&server);
     fixture.desired("shop").await;
     server.set_faults(|_| Some(Fault::Refuse(503)));
-    server.cut_watches();
     sleep(SECRETS_EVERY).await;
+    server.cut_watches();
     fixture.assert_no_change().await;
     put_cluster(&server, "shop", 1, &servers("db-2"));
     server.compact();
