@@ -5,4 +5,5 @@
 # without it all of them would be built once more.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-RUSTDOCFLAGS="-D warnings" exec cargo doc --workspace --no-deps --lib --examples --features testing --document-private-items
+# The documentation includes the private items, so links to them work.
+RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" exec cargo doc --workspace --no-deps --lib --examples --features testing --document-private-items
