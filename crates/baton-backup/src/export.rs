@@ -124,8 +124,8 @@ pub struct Manifest {
     pub count: u64,
 }
 
-/// Runs the export, unless a complete one already exists, and returns its manifest. `source` is an address of the server
-/// that the manifest names.
+/// Runs the export, unless a complete one already exists, and returns its manifest. It connects to `source`, which can
+/// be another address of `order.server`, such as its loopback address. The manifest always records `order.server`.
 ///
 /// # Errors
 /// [`ExportJobError`].

@@ -62,8 +62,8 @@ pub fn unrecorded<'a>(
     })
 }
 
-/// Returns all failovers and switchovers, newest first, with pods shown by name. A switchover without a MysqlFailover record is summarized from
-/// its `MysqlSwitchover`.
+/// Returns all failovers and switchovers, newest first, with pods shown by name. A switchover without a MysqlFailover
+/// record is summarized from its `MysqlSwitchover`.
 pub fn entries(records: &[MysqlFailover], switchovers: &[MysqlSwitchover], pods: &PodNames) -> Vec<Entry> {
     let of_records = records.iter().map(|record| of_record(record).named(&pods.for_record(record)));
     let of_switchovers = unrecorded(records, switchovers).map(of_switchover).map(|entry| {
