@@ -1,8 +1,6 @@
-//! The HTTP interface: the orchestrator-compatible API and the web page. Handlers read cached state and write
-//! Kubernetes resources, so nothing that keeps a cluster available ever waits for an HTTP request.
+//! The HTTP interface. The crate `baton-web` has the handlers of the orchestrator-compatible API and the web UI, and
+//! [`backend`] connects them to the controllers.
 
-pub mod access;
 pub mod backend;
-pub mod openapi;
-pub mod orchestrator;
-pub mod ui;
+
+pub use baton_web::{access, openapi, orchestrator, ui};

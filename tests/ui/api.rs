@@ -1,16 +1,19 @@
 //! Implements the orchestrator API's backend for the fake clusters.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{
+    net::IpAddr,
+    sync::{Arc, atomic::Ordering},
+};
 
 use baton::{
-    api::mysql_registration::AuditEntry,
-    core::model::id::ClusterKey,
-    http::{
-        orchestrator::{
-            Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, Operations, cluster::Cluster,
-            health::Node, operations::ActionRequest,
-        },
-        ui::Source,
+    api::{MysqlOperationSpec, mysql_registration::AuditEntry},
+    core::model::{
+        gtid::GtidSet,
+        id::{ClusterKey, ServerAddr},
+    },
+    http::orchestrator::{
+        Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, Operations, Switchovers,
+        UnmanagedCluster, cluster::Cluster, health::Node, operations::ActionRequest,
     },
 };
 use futures::{FutureExt, future::BoxFuture};
@@ -48,7 +51,8 @@ impl Clusters for World {
     }
 
     fn node(&self) -> Node {
-        Source::node(self)
+        let leader = (!self.leaderless.load(Ordering::Relaxed)).then(|| "baton-0".to_owned());
+        Node { name: "baton-1".to_owned(), leader, leads: false, version: "1.0.0" }
     }
 
     fn hand_over<'a>(&'a self, to: &'a str) -> BoxFuture<'a, Result<(), String>> {
@@ -98,5 +102,37 @@ impl Clusters for World {
 
     fn switched(&self) -> AuditEntries {
         self.switched.lock().unwrap().clone()
+    }
+
+    fn complete(&self) -> BoxFuture<'_, Result<Vec<Cluster>, String>> {
+        Box::pin(async move { Ok(self.all().await) })
+    }
+
+    fn about<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Vec<Cluster>, String>> {
+        Box::pin(async move { Ok(self.all().await) })
+    }
+
+    fn unserved(&self) -> Vec<UnmanagedCluster> {
+        Vec::new()
+    }
+
+    fn catch_up<'a>(&'a self, _: &'a ClusterKey, _: &'a [ServerAddr]) -> BoxFuture<'a, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
+    fn switchovers(&self, _: &ClusterKey) -> Switchovers {
+        Switchovers::default()
+    }
+
+    fn locate(&self, _: &ClusterKey, _: ServerAddr, _: GtidSet) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: MysqlOperationSpec) -> BoxFuture<'a, Result<bool, String>> {
+        Box::pin(async move { self.ask(cluster, ActionRequest::Operation(Box::new(spec))).await.map(|_| true) })
+    }
+
+    fn reload(&self, _file: String, _who: String) -> BoxFuture<'_, Option<Result<String, String>>> {
+        Box::pin(std::future::ready(None))
     }
 }

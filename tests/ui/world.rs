@@ -3,10 +3,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, atomic::AtomicBool},
 };
 
 use baton::{
@@ -30,7 +27,7 @@ use baton::{
         facts::{Desired, Facts, History},
     },
     http::{
-        orchestrator::{ActionResult, health::Node, operations::ActionRequest},
+        orchestrator::{ActionResult, operations::ActionRequest},
         ui::{Change, Cluster, Source},
     },
     testing::snapshot::{self, addr, policy},
@@ -331,11 +328,6 @@ impl Source for World {
 
     fn one(&self, key: ClusterKey) -> BoxFuture<'_, Option<Cluster>> {
         async move { self.made().get(&key).map(|made| made.cluster(&key)) }.boxed()
-    }
-
-    fn node(&self) -> Node {
-        let leader = (!self.leaderless.load(Ordering::Relaxed)).then(|| "baton-0".to_owned());
-        Node { name: "baton-1".to_owned(), leader, leads: false, version: "1.0.0" }
     }
 
     fn check(&self, key: &ClusterKey, request: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {

@@ -37,8 +37,8 @@ use crate::{
     http::{
         access::caller,
         orchestrator::{
-            Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, OperationSpec, Operations,
-            Switchovers, UnmanagedCluster, cluster::Cluster, health::Node, names, operations::ActionRequest,
+            Acknowledgment, ActionResult, AuditEntries, Change, Clusters, FailoverFilter, Operations, Switchovers,
+            UnmanagedCluster, cluster::Cluster, health::Node, names, operations::ActionRequest,
         },
     },
     k8s::{
@@ -47,7 +47,7 @@ use crate::{
         requests,
     },
     mysql::binlog,
-    v1alpha1::MysqlCluster,
+    v1alpha1::{MysqlCluster, MysqlOperationSpec},
 };
 
 /// Longest wait for the cached cluster state to show a promotion that its MysqlFailover record already shows.
@@ -257,7 +257,7 @@ impl Clusters for ApiBackend {
         })
     }
 
-    fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: OperationSpec) -> BoxFuture<'a, Result<bool, String>> {
+    fn operate<'a>(&'a self, cluster: &'a ClusterKey, spec: MysqlOperationSpec) -> BoxFuture<'a, Result<bool, String>> {
         Box::pin(async move { Ok(requests::operation_steps(&self.client, &cluster.namespace, spec).await? > 0) })
     }
 

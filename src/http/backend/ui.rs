@@ -20,11 +20,8 @@ use crate::{
     core::model::{id::ClusterKey, snapshot::Snapshot},
     engine::ports::Clock,
     http::{
-        orchestrator::{ActionResult, Clusters, health::Node, operations::ActionRequest},
-        ui::{
-            Change,
-            source::{Cluster, Source},
-        },
+        orchestrator::{ActionResult, Clusters, operations::ActionRequest},
+        ui::{Change, Cluster, Source},
     },
     k8s::requests,
     v1alpha1::{MysqlCluster, MysqlSwitchover, MysqlSwitchoverSpec, mysql_registration::AuditEntry},
@@ -104,10 +101,6 @@ impl Source for ApiBackend {
     fn one(&self, key: ClusterKey) -> BoxFuture<'_, Option<Cluster>> {
         let object = self.known.borrow().get(&key).cloned();
         async move { Some(self.cluster(key, object?, false).await) }.boxed()
-    }
-
-    fn node(&self) -> Node {
-        Clusters::node(self)
     }
 
     fn check(&self, key: &ClusterKey, spec: MysqlSwitchoverSpec) -> BoxFuture<'_, Result<MysqlSwitchover, String>> {
