@@ -58,8 +58,8 @@ pub struct Error {
 impl From<io::Error> for Error {
     fn from(error: io::Error) -> Self {
         // The tar crate hides the operating system's error in the source.
-        let causes = std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
-        Kind::LocalFailure.error(causes.last().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")))
+        let cause = anyhow::Chain::new(&error).skip(1).next_back();
+        Kind::LocalFailure.error(cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")))
     }
 }
 

@@ -1,7 +1,6 @@
 //! Compresses with zstd and encrypts with age, and reverses both.
 
 use std::{
-    fmt,
     io::{self, BufRead, BufReader, BufWriter, Read, Write},
     sync::Arc,
 };
@@ -39,14 +38,9 @@ impl Key {
 }
 
 /// The private keys of a repository. The first encrypts, and all decrypt. Without any, nothing is encrypted.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Keys({:?})", self.recipient())]
 pub(crate) struct Keys(Arc<Vec<Key>>);
-
-impl fmt::Debug for Keys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Keys").field(&self.recipient()).finish()
-    }
-}
 
 impl Keys {
     /// Parses the output of `age-keygen`.

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, iter::Peekable};
 
+use baton_script::Tokens;
+
 /// A database or a table that a statement empties.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Affected {
@@ -41,7 +43,7 @@ const STAGING: &str = baton_core::instances::settings::RESTORE_STAGING;
 
 /// Returns what a statement drops or truncates. `default` is the session's database.
 pub(crate) fn affected(default: &str, text: &str) -> Vec<Affected> {
-    let mut parser = Parser { tokens: Tokens(text).peekable(), default };
+    let mut parser = Parser::new(default, text);
     let mut all = Vec::new();
     if parser.skip("DROP") {
         let whole = parser.skip("DATABASE") || parser.skip("SCHEMA");
@@ -65,7 +67,7 @@ pub(crate) fn affected(default: &str, text: &str) -> Vec<Affected> {
 
 /// Checks whether a statement can have changed the definition or the rows of `name` (see [`Affected::matches`]).
 pub(crate) fn may_change(default: &str, text: &str, name: &str) -> bool {
-    let mut parser = Parser { tokens: Tokens(text).peekable(), default };
+    let mut parser = Parser::new(default, text);
     let defines = parser.skip_any(&["CREATE", "ALTER", "DROP", "RENAME"]);
     while parser.skip_any(&["UNIQUE", "FULLTEXT", "SPATIAL"]) {}
     let concerns_tables = match defines {
@@ -82,18 +84,17 @@ pub(crate) fn may_change(default: &str, text: &str, name: &str) -> bool {
 
 /// Checks whether a statement needs a directory or a keyring that a restored server lacks.
 pub(crate) fn needs_its_host(text: &str) -> bool {
-    let mut parser = Parser { tokens: Tokens(text).peekable(), default: "" };
+    let mut parser = Parser::new("", text);
     let defines = parser.skip_any(&["CREATE", "ALTER"]);
     parser.skip("UNDO");
     if !defines || !parser.skip_any(&["TABLE", "TABLESPACE"]) {
         return false;
     }
     while let Some(word) = parser.tokens.next() {
-        let is = |keyword: &str| !word.quoted && word.text.eq_ignore_ascii_case(keyword);
-        if is("DIRECTORY") || is("DATAFILE") || is("ENCRYPTION") {
+        if word.is(&["directory", "datafile", "encryption"]) {
             parser.skip("=");
             let value = parser.tokens.next_if(|value| value.quoted).map(|value| value.text).unwrap_or_default();
-            if if is("ENCRYPTION") { value.eq_ignore_ascii_case("Y") } else { value.starts_with('/') } {
+            if if word.is(&["encryption"]) { value == "y" } else { value.starts_with('/') } {
                 return true;
             }
         }
@@ -107,7 +108,7 @@ pub(crate) type EventName = (String, String);
 /// Applies a `CREATE`, `ALTER` or `DROP EVENT` to `enabled`, the status of each scheduled event on the primary. The
 /// replaying server cannot show that status, because an applier disables every event that it creates or alters.
 pub(crate) fn track_event(default: &str, text: &str, enabled: &mut BTreeMap<EventName, bool>) -> Option<()> {
-    let mut parser = Parser { tokens: Tokens(text).peekable(), default };
+    let mut parser = Parser::new(default, text);
     let (creates, drops) = (parser.skip("CREATE"), parser.skip("DROP"));
     (creates || drops || parser.skip("ALTER")).then_some(())?;
     if parser.skip("DEFINER") {
@@ -138,14 +139,22 @@ struct Parser<'a> {
     default: &'a str,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
+    fn new(default: &'a str, text: &'a str) -> Self {
+        Self { tokens: Tokens::new(text.as_bytes()).peekable(), default }
+    }
+
     /// Consumes the next token if it is this keyword or punctuation.
     fn skip(&mut self, word: &str) -> bool {
-        self.tokens.next_if(|token| !token.quoted && token.text.eq_ignore_ascii_case(word)).is_some()
+        self.tokens.next_if(|token| !token.quoted && token.name.eq_ignore_ascii_case(word)).is_some()
     }
 
     fn skip_any(&mut self, words: &[&str]) -> bool {
         words.iter().any(|word| self.skip(word))
+    }
+
+    fn name(&mut self) -> Option<String> {
+        self.tokens.next().filter(|token| !token.unclosed).map(|token| token.name)
     }
 
     fn event(&mut self) -> Option<EventName> {
@@ -153,62 +162,15 @@ impl Parser<'_> {
     }
 
     fn database(&mut self) -> Option<Affected> {
-        Some(Affected { database: self.tokens.next()?.text, table: None })
+        Some(Affected { database: self.name()?, table: None })
     }
 
     fn table(&mut self) -> Option<Affected> {
-        let first = self.tokens.next()?.text;
+        let first = self.name()?;
         Some(match self.skip(".") {
-            true => Affected { database: first, table: Some(self.tokens.next()?.text) },
+            true => Affected { database: first, table: Some(self.name()?) },
             false => Affected { database: self.default.to_owned(), table: Some(first) },
         })
-    }
-}
-
-struct Token {
-    text: String,
-    quoted: bool,
-}
-
-/// The words, quoted names, strings and punctuation of the remaining text.
-struct Tokens<'a>(&'a str);
-
-impl Tokens<'_> {
-    /// Skips spaces and comments. MySQL executes the content of `/*!50000 ... */`.
-    fn skip_comments(&mut self) {
-        loop {
-            let text = self.0.trim_start();
-            let after = |end: &str| text.split_once(end).map_or("", |(_, rest)| rest);
-            self.0 = match text {
-                _ if let Some(code) = text.strip_prefix("/*!") => code.trim_start_matches(|c: char| c.is_ascii_digit()),
-                _ if text.starts_with("/*") || text.starts_with("*/") => after("*/"),
-                _ if text.starts_with('#') || text.starts_with("--") => after("\n"),
-                _ => return self.0 = text,
-            };
-        }
-    }
-}
-
-impl Iterator for Tokens<'_> {
-    type Item = Token;
-
-    fn next(&mut self) -> Option<Token> {
-        self.skip_comments();
-        let first = self.0.chars().next()?;
-        if let '`' | '"' | '\'' = first {
-            // A doubled quote is a part of the name.
-            let mut pieces = Vec::new();
-            while let Some((piece, rest)) = self.0.strip_prefix(first).and_then(|text| text.split_once(first)) {
-                pieces.push(piece);
-                self.0 = rest;
-            }
-            return (!pieces.is_empty()).then(|| Token { text: pieces.join(&first.to_string()), quoted: true });
-        }
-        let in_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
-        let length = self.0.find(|c| !in_word(c)).unwrap_or(self.0.len()).max(first.len_utf8());
-        let (text, rest) = self.0.split_at(length);
-        self.0 = rest;
-        Some(Token { text: text.to_owned(), quoted: false })
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod transport;
 
-use std::{collections::BTreeMap, error::Error as _, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use baton_core::instances::protocol::Password;
 use object_store::{
@@ -208,8 +208,7 @@ pub(crate) fn short_message(error: &object_store::Error) -> String {
             .replace("&#34;", "\"")
             .replace("&quot;", "\"");
     }
-    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    match causes.last().map_or(text, ToString::to_string) {
+    match anyhow::Chain::new(error).next_back().map_or(text, ToString::to_string) {
         cause if ["UnknownIssuer", "CaUsedAsEndEntity", "BadSignature"].iter().any(|name| cause.contains(name)) => {
             "the server's certificate is not from a known CA; put the CA's certificate, or the server's own, in the key \
              ca.crt of the bucket's Secret"

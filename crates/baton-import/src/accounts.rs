@@ -4,9 +4,10 @@ use std::{collections::BTreeSet, fmt};
 
 use baton_core::model::version::Version;
 use baton_mysql::dialect::instance::privileges::DATA;
+use baton_script::find_unquoted;
 use serde::{Deserialize, Serialize};
 
-use crate::text::{find_unquoted, replace, split_list, split_unquoted, unquote};
+use crate::text::{replace, split_list, split_unquoted, unquote};
 
 /// Prefixes of the user names that belong to Baton, MySQL or a provider.
 const RESERVED_PREFIXES: [&str; 6] = ["baton", "mysql.", "cloudsql", "rdsrepladmin", "rdsproxyadmin", "AWS_"];
@@ -78,7 +79,7 @@ impl AccountName {
 }
 
 /// An account or a role. Only a copied one has a definition and grants.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, derive_more::Debug)]
 pub(crate) struct Account {
     pub(crate) name: AccountName,
     pub(crate) plugin: String,
@@ -87,16 +88,12 @@ pub(crate) struct Account {
     pub(crate) needs_no_secret: bool,
     pub(crate) has_secondary_password: bool,
     /// Output of `SHOW CREATE USER`, with the password hash.
+    #[debug(skip)]
     pub(crate) definition: Vec<u8>,
     /// Output of `SHOW GRANTS`.
+    #[debug(skip)]
     pub(crate) grants: Vec<String>,
     pub(crate) default_roles: Vec<AccountName>,
-}
-
-impl fmt::Debug for Account {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Account").field("name", &self.name).finish_non_exhaustive()
-    }
 }
 
 impl Account {

@@ -4,11 +4,12 @@ pub(crate) mod read;
 
 use std::fmt;
 
+use baton_script::find_unquoted;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     accounts::{Account, AccountName},
-    text::{find_unquoted, replace},
+    text::replace,
 };
 
 /// The SQL modes of MySQL 5.7 that later versions reject. A combination mode is stored together with its parts.

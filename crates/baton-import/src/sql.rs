@@ -11,7 +11,7 @@ pub(crate) mod rows;
 pub(crate) mod server;
 pub(crate) mod target;
 
-use baton_mysql::dialect::{identifier, quote};
+use baton_mysql::dialect::{instance::tables, quote};
 
 use crate::{accounts::AccountName, catalog::TableName};
 
@@ -22,15 +22,14 @@ pub(crate) fn literal(text: &str) -> String {
 
 /// Writes bytes as a hexadecimal string literal in a character set.
 pub(crate) fn hex_literal(charset: &str, bytes: &[u8]) -> String {
-    let digit = |nibble: u8| char::from(b"0123456789ABCDEF"[usize::from(nibble)]);
-    let digits: String = bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect();
+    let digits = data_encoding::HEXUPPER.encode(bytes);
     let charset: String = charset.chars().filter(char::is_ascii_alphanumeric).collect();
     format!("_{charset} X'{digits}'")
 }
 
 /// Quotes the name of a table, or of another object in a database.
 pub(crate) fn qualified(name: &TableName) -> String {
-    format!("{}.{}", identifier(&name.database), identifier(&name.name))
+    tables::qualified(&name.database, &name.name)
 }
 
 pub(crate) fn account(name: &AccountName) -> String {

@@ -2,22 +2,7 @@
 
 use std::ops::Range;
 
-/// Returns the position of the first `needle` that is outside of quoted strings and identifiers.
-pub(crate) fn find_unquoted(text: &[u8], needle: &str) -> Option<usize> {
-    let (mut quote, mut escaped) = (None, false);
-    for (at, &byte) in text.iter().enumerate() {
-        match quote {
-            None if text[at..].starts_with(needle.as_bytes()) => return Some(at),
-            None => quote = Some(byte).filter(|byte| b"'\"`".contains(byte)),
-            Some(_) if escaped => escaped = false,
-            Some(b'\'') if byte == b'\\' => escaped = true,
-            // A doubled quote ends the string and starts another, which has the same effect.
-            Some(open) if byte == open => quote = None,
-            Some(_) => {}
-        }
-    }
-    None
-}
+use baton_script::find_unquoted;
 
 /// Splits `text` around the first unquoted `separator`.
 pub(crate) fn split_unquoted<'a>(text: &'a str, separator: &str) -> Option<(&'a str, &'a str)> {

@@ -1,6 +1,5 @@
 //! Adapts SQL scripts and dumps to an instance while they stream to the `mysql` client. `kubectl baton load`,
-//! `kubectl baton sql` and `spec.instances.initSql` use it.
-#![doc(hidden)]
+//! `kubectl baton sql` and `spec.instances.initSql` use it. Backups and live imports share its lexer, [`Tokens`].
 
 mod rewrite;
 mod rules;
@@ -14,6 +13,7 @@ pub use self::{
     rewrite::{copy, is_dump},
     rules::{Kind, Rules},
     source::{Counted, decompress, peek},
+    tokens::{Token, Tokens, find_unquoted},
 };
 
 /// Schemas that belong to MySQL or to Baton.

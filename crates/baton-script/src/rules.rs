@@ -5,13 +5,14 @@ use std::{
     ops::Range,
 };
 
-use baton_api::v1alpha1::mysql_cluster::instances::names::ADMINISTRATOR;
-
 use super::{
     SYSTEM_SCHEMAS,
-    tokens::{Token, tokens},
+    tokens::{Token, Tokens},
 };
 
+/// User name of the administrator. A test compares it with the one in `baton-api`. A dependency on that crate would make
+/// every user of the lexer wait for the Kubernetes crates to compile.
+pub(super) const ADMINISTRATOR: &str = "baton_admin";
 /// The words that can follow a definer.
 const AFTER_DEFINER: [&str; 6] = ["sql", "view", "trigger", "procedure", "function", "event"];
 /// SQL modes that only MySQL 5.7 or MariaDB has, and that do not change the meaning of a statement.
@@ -55,6 +56,7 @@ pub struct Rules {
 }
 
 impl Rules {
+    /// Creates the rules for a server that has `accounts`, each as `user@host` in lower case.
     pub fn new(kind: Kind, accounts: BTreeSet<String>) -> Self {
         Self { kind, accounts, system_schema: None, database: None, changes: BTreeMap::new() }
     }
@@ -66,12 +68,12 @@ impl Rules {
 
     /// Decides whether a statement runs, and with which edits. `statement` may be only the first part of a long one.
     pub(super) fn judge(&mut self, statement: &[u8]) -> Verdict {
-        let Some(first) = tokens(statement).next() else {
+        let tokens = || Tokens::with_qualified_words(statement);
+        let Some(first) = tokens().next() else {
             return if self.kind == Kind::Dump { Verdict::Omit } else { Verdict::Run(Vec::new()) };
         };
         // Most of a dump is `INSERT` and `REPLACE`, which never change, so only their first word is tokenized.
-        let words: Vec<_> =
-            tokens(statement).take(if first.is(&["insert", "replace"]) { 1 } else { usize::MAX }).collect();
+        let words: Vec<_> = tokens().take(if first.is(&["insert", "replace"]) { 1 } else { usize::MAX }).collect();
         match self.kind {
             Kind::Dump => self.judge_dumped(&first, &words),
             _ if !first.is(&["create", "alter"]) => Verdict::Run(Vec::new()),
@@ -214,7 +216,7 @@ impl Rules {
                 .get(1)
                 .filter(|kind| !kind.quoted && (kind.text.ends_with("text") || kind.text.ends_with("blob")))?;
             let literal = column.iter().position(|word| word.is(&["default"]))? + 1;
-            // A doubled quote splits a literal into several tokens.
+            // MySQL joins adjacent strings into one literal.
             let end = column[literal..].iter().take_while(|word| word.quoted).last()?.range.end;
             let start = column[literal].range.start;
             self.note("put defaults of TEXT and BLOB columns in parentheses".to_owned());

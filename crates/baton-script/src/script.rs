@@ -2,21 +2,14 @@
 
 use std::io::{self, Read};
 
+use super::tokens::{Context, opens, step};
+
 /// Number of bytes that are read at a time.
 const CHUNK: usize = 64 * 1024;
 /// Longest part of a line between statements that is examined, in bytes.
 const LINE_MAX: usize = 256;
 /// First line of a MariaDB dump, which only the client of MariaDB understands.
 const SANDBOX: &[u8] = b"/*!999999";
-
-/// State of the lexer at the next byte.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Context {
-    Code,
-    Quoted(u8),
-    LineComment,
-    BlockComment,
-}
 
 /// The reason why a part of a statement ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,45 +146,4 @@ impl<R: Read> Script<R> {
         }
         Ok(End::Limit)
     }
-}
-
-/// Returns the comment or the quoted text that starts at `next`. A versioned comment and a hint count as code.
-fn opens(next: &[u8]) -> Option<Context> {
-    match next {
-        [quote @ (b'\'' | b'"' | b'`'), ..] => Some(Context::Quoted(*quote)),
-        [b'#', ..] | [b'-', b'-'] | [b'-', b'-', 0..=b' ', ..] => Some(Context::LineComment),
-        [b'/', b'*', b'!' | b'+', ..] => None,
-        [b'/', b'*', ..] => Some(Context::BlockComment),
-        _ => None,
-    }
-}
-
-/// Returns the length of the next piece of a statement, and the context after it. `next` is not empty.
-fn step(context: Context, next: &[u8]) -> (usize, Context) {
-    match (context, next) {
-        (Context::Code, _) => match opens(next) {
-            Some(Context::BlockComment) => (2, Context::BlockComment),
-            opened => (1, opened.unwrap_or(Context::Code)),
-        },
-        (Context::Quoted(quote), [b'\\', _, ..]) if quote != b'`' => (2, context),
-        (Context::Quoted(quote), [byte, ..]) if *byte == quote => (1, Context::Code),
-        (Context::Quoted(quote), _) => {
-            let plain = next.iter().take_while(|byte| ![quote, b'\\'].contains(byte)).count();
-            (plain.max(1), context)
-        }
-        (Context::LineComment, [b'\n', ..]) => (1, Context::Code),
-        (Context::BlockComment, [b'*', b'/', ..]) => (2, Context::Code),
-        _ => (1, context),
-    }
-}
-
-/// Returns the length of the comment or the quoted text that starts at `text`, if one does.
-pub(super) fn enclosed(text: &[u8]) -> Option<usize> {
-    opens(text)?;
-    let (mut length, mut context) = step(Context::Code, text);
-    while context != Context::Code && length < text.len() {
-        let (more, next) = step(context, &text[length..]);
-        (length, context) = (length + more, next);
-    }
-    Some(length)
 }

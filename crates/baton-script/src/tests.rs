@@ -141,3 +141,8 @@ fn line_of_a_pipe_is_passed_on_before_the_next_arrives() {
     drop(sender);
     assert!(copying.join().unwrap().is_ok() && line == *b"DO 1;\n");
 }
+
+#[test]
+fn administrator_has_the_name_that_the_resource_defines() {
+    assert_eq!(rules::ADMINISTRATOR, baton_api::v1alpha1::mysql_cluster::instances::names::ADMINISTRATOR);
+}

@@ -25,18 +25,14 @@ pub(super) struct Client {
     current: Mutex<Current>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
 struct Current {
+    #[debug(skip)]
     credentials: Option<Credentials>,
     /// Whether uploads send a checksum. S3 Object Lock requires one, but some stores reject it.
     checksums: bool,
+    #[debug(skip)]
     store: Arc<dyn ObjectStore>,
-}
-
-impl std::fmt::Debug for Current {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Current").finish_non_exhaustive()
-    }
 }
 
 impl Current {

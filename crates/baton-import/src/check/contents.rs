@@ -2,13 +2,14 @@
 
 use baton_core::model::version::Version;
 use baton_mysql::dialect::identifier;
+use baton_script::find_unquoted;
 
 use super::{Checked, Facts, Finding, Topic};
 use crate::{
     accounts::{Account, NATIVE_PASSWORD},
     catalog::{Catalog, Object, ObjectKind, Table},
     selection::Selection,
-    text::{find_unquoted, list},
+    text::list,
 };
 
 /// Returns a finding that lists `names` after the problem, unless there are none.

@@ -4,13 +4,11 @@
 use std::sync::LazyLock;
 
 use baton_core::model::version::Version;
+use baton_script::find_unquoted;
 use regex::bytes::Regex;
 
 use super::{Checked, Topic, contents::finding};
-use crate::{
-    catalog::{Catalog, Column, ObjectKind},
-    text::find_unquoted,
-};
+use crate::catalog::{Catalog, Column, ObjectKind};
 
 const NON_STANDARD_KEYS: &str = "restrict_fk_on_non_standard_key";
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use baton_script::find_unquoted;
+
 use super::definitions::Rejected;
 use crate::{
     accounts::{Account, AccountName, filter_grant},
@@ -9,7 +11,7 @@ use crate::{
     connection::{Action, Connection, SLOW},
     error::{Error, ErrorKind, Result},
     sql::target as sql,
-    text::{find_unquoted, list, split_unquoted},
+    text::{list, split_unquoted},
 };
 
 /// The errors of a grant on a table, a column or a routine that does not exist.

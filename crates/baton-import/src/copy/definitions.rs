@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use baton_script::find_unquoted;
+
 use super::accounts::{self, Grants};
 use crate::{
     catalog::{Catalog, Context, Object, ObjectKind, portable_sql_mode, read},
@@ -10,7 +12,7 @@ use crate::{
     error::{Error, ErrorKind, Result, code},
     selection::Selection,
     sql::{self, target},
-    text::{find_unquoted, replace},
+    text::replace,
 };
 
 /// The errors of a view whose tables do not exist yet, or whose definer lacks a privilege on them.

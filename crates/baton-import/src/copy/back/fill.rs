@@ -1,6 +1,7 @@
 //! Creates the tables of a restore in [`STAGING`] on the primary, and copies and compares their rows.
 
 use baton_mysql::local::Login;
+use baton_script::find_unquoted;
 use tokio::sync::mpsc;
 
 use super::{STAGE, Staged, connect, drop_staging, obstacle, only, within};
@@ -16,7 +17,7 @@ use crate::{
         back::{self, STAGING},
         target,
     },
-    text::{find_unquoted, list, replace},
+    text::{list, replace},
 };
 
 /// The errors of a definition that InnoDB accepts only without `innodb_strict_mode`.
