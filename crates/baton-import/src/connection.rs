@@ -9,7 +9,8 @@ use baton_core::model::{
 };
 use baton_mysql::{
     dialect,
-    error::SessionError,
+    driver::{STREAMING_PACKET_MAX, within},
+    error::{Cause, SessionError},
     local::{self, Login},
     options::Options,
     session::{ConnectionHints, Session},
@@ -107,12 +108,8 @@ impl<'a> Action<'a> {
     }
 
     async fn run<T>(self, side: &str, work: impl Future<Output = mysql_async::Result<T>>) -> Result<T> {
-        let error = match timeout(self.limit, work).await {
-            Ok(Ok(value)) => return Ok(value),
-            Ok(Err(error)) => error.into(),
-            Err(_) => SessionError::silent("the request", self.limit.as_secs() * 1000),
-        };
-        Err(Error::failed(&format!("{} on {side}", self.what), &error, self.quote_server))
+        let result = within("the request", self.limit, work).await.and_then(|done| done.map_err(SessionError::from));
+        result.map_err(|error| Error::failed(&format!("{} on {side}", self.what), &error, self.quote_server))
     }
 }
 
@@ -135,7 +132,7 @@ impl<'a> Endpoint<'a> {
                 let (conn, version) = connected.map_err(|error| Error {
                     kind: ErrorKind::Connection,
                     code: error.code,
-                    message: format!("failed to connect to the source {addr}: {error}; {}", login_fix(&error.message)),
+                    message: format!("failed to connect to the source {addr}: {error}; {}", login_fix(error.cause)),
                 })?;
                 (conn, version, "the source")
             }
@@ -166,26 +163,27 @@ impl<'a> Endpoint<'a> {
     }
 }
 
-fn login_fix(error: &str) -> &'static str {
-    match () {
-        () if error.contains("not valid for any names") => {
+fn login_fix(cause: Option<Cause>) -> &'static str {
+    match cause {
+        Some(Cause::CertificateWithoutNames) => {
             "give the server a certificate with a subjectAltName, or remove ca.crt from the Secret to accept any"
         }
-        () if error.contains("not valid for name") => "set tlsName to a name in the certificate",
-        () if error.contains("does not support TLS") => "turn TLS on, or set allowPlaintext",
-        () => "check the address, the account, the TLS settings and the firewall",
+        Some(Cause::CertificateForOtherNames) => "set tlsName to a name in the certificate",
+        Some(Cause::NoTls) => "turn TLS on, or set allowPlaintext",
+        _ => "check the address, the account, the TLS settings and the firewall",
     }
 }
 
 async fn connect_locally(login: &Login) -> mysql_async::Result<Conn> {
-    let mut conn = Conn::new(login.options(PROGRAM).max_allowed_packet(Some(1 << 30))).await?;
+    let mut conn = login.connect(PROGRAM, STREAMING_PACKET_MAX).await?;
     conn.query_drop(dialect::prepare(local::OLDEST)).await?;
     Ok(conn)
 }
 
 /// A session with the settings of [`sql::server::PREPARE`]. It must be dropped after an error without a code.
-#[derive(Debug)]
+#[derive(derive_more::Debug)]
 pub(crate) struct Connection {
+    #[debug(skip)]
     conn: Conn,
     pub(crate) version: Version,
     /// "the source" or "the local server".

@@ -25,10 +25,10 @@ use mysql_async::{
         events::{Event, GtidEvent},
     },
 };
-use tokio::time::timeout;
 
 use super::{
     dialect::binlog,
+    driver::within,
     error::SessionError,
     options::Options,
     rows::Named,
@@ -193,8 +193,8 @@ async fn previous_gtids(session: &mut Session, name: &str) -> Result<GtidSet, Se
 
 async fn next(stream: &mut BinlogStream) -> Result<Option<Event>, SessionError> {
     // The driver panics on an event that is shorter than its header says. The stream is not used after an error.
-    let event = timeout(Duration::from_millis(STEP_MS), AssertUnwindSafe(stream.next()).catch_unwind()).await;
-    let event = event.map_err(|_| SessionError::silent("the binary log dump request", STEP_MS))?;
+    let read = AssertUnwindSafe(stream.next()).catch_unwind();
+    let event = within("the binary log dump request", Duration::from_millis(STEP_MS), read).await?;
     let event = event.map_err(|_| SessionError::new(FailureKind::Statement, "malformed binary log event"))?;
     event.transpose().map_err(SessionError::from)
 }

@@ -58,15 +58,11 @@ pub enum CloneError {
 }
 
 /// Session for the clone operations on one server.
+#[derive(derive_more::Debug)]
 pub struct Cloner {
     session: Session,
+    #[debug(skip)]
     now: Now,
-}
-
-impl std::fmt::Debug for Cloner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cloner").field("session", &self.session).finish_non_exhaustive()
-    }
 }
 
 impl Cloner {

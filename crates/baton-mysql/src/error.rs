@@ -4,7 +4,7 @@
 use std::io::ErrorKind;
 
 use mysql_async::{DriverError, Error, IoError};
-use rustls::CertificateError;
+use rustls::{AlertDescription, CertificateError};
 
 use super::dialect;
 use baton_core::model::{
@@ -16,8 +16,6 @@ use baton_core::model::{
 const MESSAGE_MAX: usize = 300;
 /// MySQL error number of an unhandled `SIGNAL` statement.
 const ER_SIGNAL_EXCEPTION: u16 = 1644;
-/// Message of a TCP connection that the host did not accept.
-const REFUSED: &str = "connection refused";
 
 /// Error from connecting to a server or running a statement on it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,6 +29,23 @@ pub struct SessionError {
     pub message: String,
     /// Number of statements in the batch that completed before the error.
     pub answered: usize,
+    /// The reason why a connection failed, if a caller must distinguish it from others of the same `kind`.
+    pub cause: Option<Cause>,
+}
+
+/// A reason why a connection attempt failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// The host did not accept the TCP connection.
+    Refused,
+    /// The server offers no TLS.
+    NoTls,
+    /// The server offers only TLS versions before 1.2.
+    OldTls,
+    /// The server's certificate has no `subjectAltName`.
+    CertificateWithoutNames,
+    /// The server's certificate is valid only for other names.
+    CertificateForOtherNames,
 }
 
 impl SessionError {
@@ -41,7 +56,7 @@ impl SessionError {
 
     /// Creates an error of the given kind, without a MySQL error number.
     pub fn new(kind: FailureKind, message: &str) -> Self {
-        Self { kind, code: None, message: shorten(message), answered: 0 }
+        Self { kind, code: None, message: shorten(message), answered: 0, cause: None }
     }
 
     /// Removes the server's message, which may quote a statement that contains a secret.
@@ -75,7 +90,7 @@ impl SessionError {
     /// Returns whether the connection ended without a refusal by the host. That is no evidence of a dead process: a
     /// sidecar or a TCP proxy accepts and closes a connection whenever it cannot reach the server.
     pub(crate) fn is_disconnect(&self) -> bool {
-        self.kind == FailureKind::Refused && self.message != REFUSED
+        self.kind == FailureKind::Refused && self.cause != Some(Cause::Refused)
     }
 
     /// Converts the error to a `Failure`, the form in which `baton_core` stores a failed probe. A closed connection
@@ -94,16 +109,26 @@ impl From<Error> for SessionError {
                 code: Some(server.code),
                 message: shorten(&format!("{}{}", code_prefix(server.code), server.message)),
                 answered: 0,
+                cause: None,
             },
-            Error::Io(IoError::Io(io)) => Self::new(io_kind(io), &io_message(io)),
+            Error::Io(IoError::Io(io)) => Self { cause: io_cause(io), ..Self::new(io_kind(io), &io_message(io)) },
             Error::Io(IoError::Tls(tls)) => Self::new(FailureKind::Tls, &format!("TLS error: {tls}")),
-            Error::Driver(driver) => Self::new(driver_kind(driver), &driver_message(driver)),
+            Error::Driver(driver) => Self {
+                cause: matches!(driver, DriverError::NoClientSslFlagFromServer).then_some(Cause::NoTls),
+                ..Self::new(driver_kind(driver), &driver_message(driver))
+            },
             Error::Other(other) => {
                 Self::new(FailureKind::NotMysql, &format!("the response is not valid MySQL protocol: {other}"))
             }
             Error::Url(_) => Self::new(FailureKind::Address, "invalid server address"),
         }
     }
+}
+
+/// Whether the driver refused a packet for its size. The connection is unusable then. The driver does not export the type
+/// of this error, so its text is compared.
+pub(crate) fn is_oversized(error: &Error) -> bool {
+    matches!(error, Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet")
 }
 
 /// Returns the text that precedes the server's own message in [`SessionError::message`].
@@ -126,8 +151,25 @@ fn server_kind(code: u16) -> FailureKind {
     }
 }
 
+fn tls_error(io: &std::io::Error) -> Option<&rustls::Error> {
+    io.get_ref()?.downcast_ref()
+}
+
+fn io_cause(io: &std::io::Error) -> Option<Cause> {
+    match tls_error(io) {
+        None if io.kind() == ErrorKind::ConnectionRefused => Some(Cause::Refused),
+        Some(rustls::Error::PeerIncompatible(_) | rustls::Error::AlertReceived(AlertDescription::ProtocolVersion)) => {
+            Some(Cause::OldTls)
+        }
+        Some(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
+            Some(if presented.is_empty() { Cause::CertificateWithoutNames } else { Cause::CertificateForOtherNames })
+        }
+        _ => None,
+    }
+}
+
 fn io_kind(io: &std::io::Error) -> FailureKind {
-    if io.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
+    if tls_error(io).is_some() {
         return FailureKind::Tls;
     }
     match io.kind() {
@@ -143,11 +185,11 @@ fn io_kind(io: &std::io::Error) -> FailureKind {
 }
 
 fn io_message(io: &std::io::Error) -> String {
-    if let Some(tls) = io.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+    if let Some(tls) = tls_error(io) {
         return tls_message(tls);
     }
     match io.kind() {
-        ErrorKind::ConnectionRefused => REFUSED.to_owned(),
+        ErrorKind::ConnectionRefused => "connection refused".to_owned(),
         ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => Failure::CLOSED.to_owned(),
         _ => io.to_string(),
     }
@@ -260,6 +302,20 @@ mod tests {
         assert_eq!(expired(10), expired(11));
         let actual = (expired(10).kind, expired(10).message.as_str() == "the server's certificate has expired");
         assert_eq!(actual, (FailureKind::Tls, true));
+    }
+
+    #[test]
+    fn tls_failures_that_callers_distinguish_have_a_cause() {
+        let cause = |tls: rustls::Error| SessionError::from(Error::from(std::io::Error::other(tls))).cause;
+        let valid_for = |presented: Vec<String>| {
+            let expected = "db.example".try_into().unwrap();
+            cause(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { expected, presented }))
+        };
+        assert_eq!(valid_for(Vec::new()), Some(Cause::CertificateWithoutNames));
+        assert_eq!(valid_for(vec!["other.example".to_owned()]), Some(Cause::CertificateForOtherNames));
+        assert_eq!(cause(rustls::Error::AlertReceived(AlertDescription::ProtocolVersion)), Some(Cause::OldTls));
+        assert_eq!(cause(rustls::Error::AlertReceived(AlertDescription::HandshakeFailure)), None);
+        assert_eq!(SessionError::from(Error::Driver(DriverError::NoClientSslFlagFromServer)).cause, Some(Cause::NoTls));
     }
 
     #[test]

@@ -44,6 +44,8 @@ use baton_core::model::{
 use baton_engine::ports::Servers;
 
 /// Executor of actions on the servers of one cluster. It owns the sessions that the actions use.
+#[derive(derive_more::Debug)]
+#[debug("MysqlServers")]
 pub struct MysqlServers {
     options: watch::Receiver<Arc<Options>>,
     slots: std::sync::Mutex<BTreeMap<ServerAddr, Arc<Mutex<Sessions>>>>,
@@ -53,12 +55,6 @@ pub struct MysqlServers {
     /// Whether the `MysqlCluster` may take the owner locks now.
     may_lock: Box<dyn Fn() -> bool + Send + Sync>,
     now: Arc<dyn Fn() -> Mono + Send + Sync>,
-}
-
-impl std::fmt::Debug for MysqlServers {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MysqlServers").finish_non_exhaustive()
-    }
 }
 
 /// The sessions of one server.

@@ -3,6 +3,9 @@
 //! The [`dialect`] module builds the SQL, and `execute` runs it. Text that a server returns is treated as data and is
 //! quoted before it is used in a statement.
 //!
+//! There are three kinds of connection: [`session`] to a cluster's servers, [`local`] over an instance's socket, and
+//! [`statement`] to a user's database. They share the options and the deadline in [`driver`].
+//!
 //! # Where to review fencing and promotion
 //!
 //! The statements are in `dialect/promotion.rs`, `dialect/semi_sync.rs` and `dialect/change.rs`. The snapshots in
@@ -32,6 +35,7 @@ mod clean_shutdown;
 pub mod clone;
 mod definition;
 pub mod dialect;
+pub mod driver;
 pub mod epochs;
 pub mod error;
 mod events;

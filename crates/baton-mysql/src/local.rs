@@ -11,15 +11,13 @@ use futures::future::BoxFuture;
 use mysql_async::{Conn, DriverError, OptsBuilder, Row, prelude::Queryable};
 use tokio::{sync::Mutex, time::timeout};
 
-use crate::dialect;
+use crate::{dialect, driver, rows::texts};
 
 /// The oldest supported version. Earlier ones block DDL during a clone.
 pub const OLDEST: Version = Version::mysql(8, 0, 27);
 
 /// Timeout for connecting, and for a statement unless the caller sets another.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum packet size, in bytes.
-pub(crate) const PACKET_MAX: usize = 16 << 20;
 
 /// The name by which the manager's sessions identify themselves.
 const PROGRAM: &str = "baton/instance";
@@ -85,12 +83,6 @@ pub async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, Sql
         .unwrap_or_else(|_| Err(SqlError::other(format!("mysqld did not respond within {limit:?}"))))
 }
 
-/// Returns the columns of a row as text. NULL becomes an empty string.
-pub(crate) fn texts(row: &Row) -> Vec<String> {
-    let text = |index| row.get_opt::<Vec<u8>, _>(index).and_then(Result::ok).unwrap_or_default();
-    (0..row.len()).map(|index| String::from_utf8_lossy(&text(index)).into_owned()).collect()
-}
-
 /// Returns the first row, which must have `N` columns.
 pub fn first<const N: usize>(rows: Vec<Vec<String>>) -> Result<[String; N], SqlError> {
     let row = rows.into_iter().next().and_then(|row| row.try_into().ok());
@@ -98,28 +90,22 @@ pub fn first<const N: usize>(rows: Vec<Vec<String>>) -> Result<[String; N], SqlE
 }
 
 impl Login {
-    /// Returns the options of a connection whose attribute `program_name` is `program`.
-    pub fn options(&self, program: &str) -> OptsBuilder {
-        OptsBuilder::default()
-            .socket(Some(self.socket.to_string_lossy()))
-            .user(Some(self.user.as_str()))
-            .pass(Some(self.password.0.as_str()))
-            .prefer_socket(false)
-            .stmt_cache_size(0)
-            .wait_timeout(Some(3600))
-            .connect_attribute("program_name", program)
+    /// Connects over the socket, without a deadline. `program` is sent as the connection attribute `program_name`, and
+    /// `packet_max` is the maximum packet size in bytes.
+    pub async fn connect(&self, program: &str, packet_max: usize) -> mysql_async::Result<Conn> {
+        let builder = driver::own_session(OptsBuilder::default().socket(Some(self.socket.to_string_lossy())), program);
+        Conn::new(driver::log_in(builder, (self.user.as_str(), self.password.0.as_str()), packet_max)).await
     }
 }
 
 /// A session in which [`dialect::quote`] is safe.
-#[derive(Debug)]
-pub struct Sql(Conn);
+#[derive(derive_more::Debug)]
+pub struct Sql(#[debug(skip)] Conn);
 
 impl Sql {
     /// Connects, and prepares the session.
     pub async fn connect(login: &Login) -> Result<Self, SqlError> {
-        let options = login.options(PROGRAM).max_allowed_packet(Some(PACKET_MAX));
-        let mut sql = Self(within(TIMEOUT, async { Ok(Conn::new(options).await?) }).await?);
+        let mut sql = Self(within(TIMEOUT, async { Ok(login.connect(PROGRAM, driver::PACKET_MAX).await?) }).await?);
         sql.execute(&dialect::prepare(OLDEST)).await?;
         match sql.execute(&dialect::probe::never_slow(PROGRAM)).await {
             Err(error) if error.code.is_none() => Err(error),

@@ -3,7 +3,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt,
     net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -55,14 +54,9 @@ pub enum TlsMode {
 }
 
 /// Certificates or a key as PEM; never printed.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("Pem({} bytes)", _0.len())]
 pub struct Pem(pub Vec<u8>);
-
-impl fmt::Debug for Pem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Pem({} bytes)", self.0.len())
-    }
-}
 
 /// TLS configuration of the sessions. Clones share the driver's TLS state, which is large, and which lets connections
 /// resume TLS sessions.
@@ -122,14 +116,8 @@ impl Tls {
 }
 
 /// Cached driver options by certificate name, where `None` stands for the host name. They contain no credentials.
-#[derive(Clone, Default)]
-struct Templates(Arc<Mutex<BTreeMap<Option<String>, Opts>>>);
-
-impl fmt::Debug for Templates {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Templates")
-    }
-}
+#[derive(Clone, Default, derive_more::Debug)]
+struct Templates(#[debug(skip)] Arc<Mutex<BTreeMap<Option<String>, Opts>>>);
 
 /// Connection options for the servers of one cluster.
 #[derive(Debug, Clone)]

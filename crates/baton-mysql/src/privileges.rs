@@ -7,9 +7,8 @@ use baton_core::{
     model::version::{Flavor, Version},
     report::printable,
 };
-use mysql_async::{Row, Value};
 
-use crate::{dialect::account_name, error::SessionError, session::Session};
+use crate::{dialect::account_name, error::SessionError, rows, session::Session};
 
 /// Lists the privileges of the account, including those of its roles.
 const GRANTS: &str = "SHOW GRANTS";
@@ -57,7 +56,7 @@ pub(crate) struct Grants(Arc<[String]>);
 impl Grants {
     pub(crate) async fn read(session: &mut Session, budget_ms: u64) -> Result<Self, SessionError> {
         let rows = session.query("SHOW GRANTS", GRANTS, 1, budget_ms).await?;
-        let lines = rows.iter().flatten().filter_map(text);
+        let lines = rows.iter().flatten().filter_map(|row| rows::text(row, 0));
         Ok(Self(lines.map(|line| line.split(" IDENTIFIED ").next().unwrap_or_default().to_owned()).collect()))
     }
 
@@ -136,13 +135,6 @@ pub(crate) fn holds(held: &BTreeSet<String>, privilege: &str) -> bool {
 fn unquoted(name: &str) -> String {
     let inside = |quote| name.strip_prefix(quote)?.strip_suffix(quote);
     inside('`').map_or_else(|| inside('\'').unwrap_or(name).to_owned(), |name| name.replace("``", "`"))
-}
-
-fn text(row: &Row) -> Option<String> {
-    row.as_ref(0).and_then(|value| match value {
-        Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
-        _ => None,
-    })
 }
 
 /// Returns the global privileges (`ON *.*`) in one line of `SHOW GRANTS`.

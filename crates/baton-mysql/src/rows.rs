@@ -62,6 +62,16 @@ pub(super) fn size(row: &Row) -> usize {
     size_of::<Row>() + (0..row.len()).map(|index| size_of::<Value>() + heap(index)).sum::<usize>()
 }
 
+/// Returns a column as text; `None` if it is NULL.
+pub(super) fn text(row: &Row, index: usize) -> Option<String> {
+    value_text(row.as_ref(index)?).map(Cow::into_owned)
+}
+
+/// Returns the columns of a row as text. NULL becomes an empty string.
+pub(super) fn texts(row: &Row) -> Vec<String> {
+    (0..row.len()).map(|index| text(row, index).unwrap_or_default()).collect()
+}
+
 /// Returns the first column of a row as text, truncated to the maximum length.
 pub(super) fn first_text(row: &Row) -> Option<String> {
     value_text(row.as_ref(0)?).map(|text| text.chars().take(TEXT_MAX).collect())

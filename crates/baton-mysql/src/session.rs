@@ -9,14 +9,14 @@ use std::{
     time::Duration,
 };
 
-use mysql_async::{BinlogStream, BinlogStreamRequest, Conn, OptsBuilder, Row, SslOpts, prelude::Queryable};
-use secrecy::ExposeSecret;
+use mysql_async::{BinlogStream, BinlogStreamRequest, Conn, OptsBuilder, Row, prelude::Queryable};
 use tokio::time::{Instant, timeout};
 
 use super::{
     dialect,
-    error::SessionError,
-    options::{Account, Networks, Options, Tls, TlsMode},
+    driver::{self, PACKET_MAX, STREAMING_PACKET_MAX, ms, ssl_opts, within},
+    error::{SessionError, is_oversized},
+    options::{Account, Networks, Options, TlsMode},
     passwords::{self, Passwords},
     rows,
 };
@@ -29,15 +29,11 @@ use baton_core::{
     rules::{Rule, holds},
 };
 
-/// Maximum packet size, in bytes.
-const PACKET_MAX: usize = 16 * 1024 * 1024;
 /// Longest row in the result of a user-defined query, in bytes. The driver refuses a longer one when it reads the
 /// packet header.
 const USER_ROW_MAX: usize = 64 * 1024;
 /// Memory limit for the rows that one batch of Baton's own statements returns, in bytes.
 const RESULT_MAX: usize = 32 * 1024 * 1024;
-/// Idle time after which the server closes a session (`wait_timeout`), in seconds.
-const IDLE_S: usize = 3600;
 
 /// Start and size of the range of server IDs that Baton uses to read binary logs.
 const READER_ID: u32 = 4_294_900_000;
@@ -87,7 +83,9 @@ impl ConnectionHints {
 }
 
 /// A connection in a known state: fixed SQL mode and no open transaction.
+#[derive(derive_more::Debug)]
 pub struct Session {
+    #[debug(skip)]
     conn: Conn,
     /// Server flavor and version.
     pub version: Version,
@@ -100,6 +98,7 @@ pub struct Session {
     /// The TLS error because of which the connection fell back to plaintext.
     pub(crate) tls_fallback: Option<String>,
     /// Passwords to remove from the session's errors and results.
+    #[debug(skip)]
     pub(super) passwords: Passwords,
     /// The error from the regular port, if the session had to connect through the admin port.
     pub refused: Option<SessionError>,
@@ -107,12 +106,6 @@ pub struct Session {
     pub(crate) started: Option<u64>,
     /// Local time at which the server confirmed storing its reference time (`@baton_mark`).
     marked: Option<Instant>,
-}
-
-impl std::fmt::Debug for Session {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Session").field("version", &self.version).field("tls", &self.tls).finish_non_exhaustive()
-    }
 }
 
 impl Session {
@@ -147,7 +140,7 @@ impl Session {
         known: &ConnectionHints,
         program: &str,
     ) -> Result<(Conn, Version), SessionError> {
-        let session = Self::open(addr, options, known, program, 1 << 30, options.connect_ms).await?;
+        let session = Self::open(addr, options, known, program, STREAMING_PACKET_MAX, options.connect_ms).await?;
         Ok((session.conn, session.version))
     }
 
@@ -178,7 +171,7 @@ impl Session {
             session.discover_admin_port(known).await?;
             Ok(session)
         };
-        timeout(limit, connect).await.unwrap_or_else(|_| Err(SessionError::silent("the connection attempt", budget_ms)))
+        within("the connection attempt", limit, connect).await?
     }
 
     async fn prepare(mut conn: Conn, tls: bool, program: &str) -> Result<Self, SessionError> {
@@ -233,7 +226,7 @@ impl Session {
         text: &str,
         budget_ms: u64,
     ) -> Result<Vec<Vec<String>>, SessionError> {
-        Ok(self.query(label, text, 1, budget_ms).await?.iter().flatten().map(crate::local::texts).collect())
+        Ok(self.query(label, text, 1, budget_ms).await?.iter().flatten().map(rows::texts).collect())
     }
 
     /// Runs a batch of statements within `budget_ms`, and returns the rows of its first `results` result sets.
@@ -248,14 +241,14 @@ impl Session {
         budget_ms: u64,
     ) -> Result<Vec<Vec<Row>>, SessionError> {
         let (started, limit) = (Instant::now(), Duration::from_millis(budget_ms));
-        let result = timeout(limit, self.run_all(text, results)).await;
+        let result = within(label, limit, self.run_all(text, results)).await;
         tracing::trace!(
             session = self.id(),
             took_us = started.elapsed().as_micros(),
             statement = label,
             "ran a statement"
         );
-        result.map_err(|_| SessionError::silent(label, budget_ms))?.map_err(|error| self.passwords.redact(error))
+        result?.map_err(|error| self.passwords.redact(error))
     }
 
     /// Runs one query and returns its rows; `None` if the server refuses it, for example for lack of a privilege.
@@ -397,9 +390,7 @@ impl Session {
             }
             row
         };
-        let limit = Duration::from_millis(budget_ms);
-        let row =
-            timeout(limit, query).await.map_err(|_| SessionError::silent("a query in spec.queries", budget_ms))?;
+        let row = within("a query in spec.queries", Duration::from_millis(budget_ms), query).await?;
         if row.as_ref().is_err_and(is_oversized) {
             let message = format!("the query returned a row larger than the limit of {USER_ROW_MAX} bytes");
             return Err(SessionError::new(FailureKind::NotMysql, &message));
@@ -441,9 +432,8 @@ impl Session {
         request: BinlogStreamRequest<'_>,
         budget_ms: u64,
     ) -> Result<BinlogStream, SessionError> {
-        let stream = timeout(Duration::from_millis(budget_ms), self.conn.get_binlog_stream(request)).await;
-        let stream = stream.map_err(|_| SessionError::silent("the binary log dump request", budget_ms))?;
-        stream.map_err(SessionError::from)
+        let limit = Duration::from_millis(budget_ms);
+        Ok(within("the binary log dump request", limit, self.conn.get_binlog_stream(request)).await??)
     }
 
     /// Closes the session gracefully, with a short timeout in case the server no longer responds.
@@ -515,30 +505,13 @@ impl Target<'_> {
         } else {
             OptsBuilder::default()
         };
-        builder
-            .ip_or_hostname(self.addr.host())
+        let builder = driver::own_session(builder, self.program);
+        driver::over_tcp(builder, self.addr, account.credentials(), self.packet_max)
             .tcp_port(self.port)
             .resolved_ips(Some(self.ips.clone()))
-            .user(Some(account.user.clone()))
-            .pass(Some(account.password.expose_secret().to_owned()))
-            .prefer_socket(false)
-            .stmt_cache_size(0)
             .tcp_nodelay(true)
             .tcp_keepalive(Some(Duration::from_secs(10)))
-            .max_allowed_packet(Some(self.packet_max))
-            .wait_timeout(Some(IDLE_S))
-            .connect_attribute("program_name", self.program)
     }
-}
-
-/// Whether the driver refused a packet for its size. The connection is unusable then. The driver does not export the type
-/// of this error, so its text is compared.
-fn is_oversized(error: &mysql_async::Error) -> bool {
-    matches!(error, mysql_async::Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet")
-}
-
-fn ms(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Resolves a host to those of its IP addresses that `networks` allows. An IP address is returned as it is.
@@ -564,21 +537,4 @@ pub(crate) async fn resolve(
         }
         (true, false) => Err(unknown("the name has no IP address inside spec.discovery.networks")),
     }
-}
-
-fn ssl_opts(tls: &Tls, name: Option<&String>) -> Option<SslOpts> {
-    let verify = matches!(tls.mode, TlsMode::VerifyCa | TlsMode::VerifyIdentity);
-    let roots = tls.ca.iter().map(|ca| ca.0.clone().into()).collect();
-    let identity = tls
-        .client
-        .as_ref()
-        .map(|(cert, key)| mysql_async::ClientIdentity::new(cert.0.clone().into(), key.0.clone().into()));
-    let options = SslOpts::default()
-        .with_root_certs(roots)
-        .with_disable_built_in_roots(tls.ca.is_some())
-        .with_danger_accept_invalid_certs(!verify)
-        .with_danger_skip_domain_validation(tls.mode != TlsMode::VerifyIdentity)
-        .with_danger_tls_hostname_override(name.cloned())
-        .with_client_identity(identity);
-    Some(options)
 }

@@ -7,13 +7,13 @@ use std::{
     time::Duration,
 };
 
-use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Row, SslOpts, Value, prelude::Queryable};
-use secrecy::ExposeSecret;
-use tokio::time::timeout;
+use mysql_async::{Conn, Error, OptsBuilder, Row, Value, prelude::Queryable};
 
 use super::{
-    error::SessionError,
-    options::{Account, Learned, Pem},
+    driver::{over_tcp, ssl_opts, within},
+    error::{Cause, SessionError, is_oversized},
+    options::{Account, Learned, Pem, Tls, TlsMode},
+    rows,
 };
 use baton_core::model::{id::ServerAddr, observation::FailureKind};
 
@@ -37,26 +37,15 @@ pub struct Database {
     pub ca: Option<Pem>,
 }
 
-async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, SessionError>>) -> Result<T, SessionError> {
-    let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
-    timeout(limit, work).await.unwrap_or_else(|_| Err(SessionError::silent("the statement", limit_ms)))
-}
-
 /// Returns the lower-case name and the value of each column.
 fn cells(row: &Row) -> Vec<(String, Option<String>)> {
-    let value = |index: usize| match row.as_ref(index)? {
-        Value::NULL => None,
-        Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
-        other => Some(other.as_sql(true).trim_matches('\'').to_owned()),
-    };
     let columns = row.columns_ref().iter().enumerate();
-    columns.map(|(index, column)| (column.name_str().to_ascii_lowercase(), value(index))).collect()
+    columns.map(|(index, column)| (column.name_str().to_ascii_lowercase(), rows::text(row, index))).collect()
 }
 
-/// Converts a driver error, and names the size limit in its message if a row exceeds [`PACKET_MAX`]. The driver does
-/// not export the type of this error.
+/// Converts a driver error, and names the size limit in its message if a row exceeds [`PACKET_MAX`].
 fn row_error(error: Error) -> SessionError {
-    if matches!(error, Error::Io(_)) && error.to_string().contains("larger than max_allowed_packet") {
+    if is_oversized(&error) {
         let message = format!("a row is larger than the limit of {} MiB; select fewer columns", PACKET_MAX >> 20);
         return SessionError::new(FailureKind::Statement, &message);
     }
@@ -65,53 +54,28 @@ fn row_error(error: Error) -> SessionError {
 
 /// Whether the server offers no TLS, or only versions before 1.2. Any other failed handshake is no reason for
 /// plaintext, because a hook's process cannot know whether the server has had TLS.
-fn lacks_tls(error: &Error) -> bool {
-    match error {
-        Error::Driver(DriverError::NoClientSslFlagFromServer) => true,
-        Error::Io(IoError::Io(io)) => matches!(
-            io.get_ref().and_then(|inner| inner.downcast_ref()),
-            Some(
-                rustls::Error::PeerIncompatible(_)
-                    | rustls::Error::AlertReceived(rustls::AlertDescription::ProtocolVersion)
-            )
-        ),
-        _ => false,
-    }
+fn lacks_tls(error: &SessionError) -> bool {
+    matches!(error.cause, Some(Cause::NoTls | Cause::OldTls))
 }
 
 impl Database {
-    fn options(&self, tls: bool) -> Opts {
-        let ssl = tls.then(|| {
-            let roots = self.ca.iter().map(|ca| ca.0.clone().into()).collect();
-            let any = self.ca.is_none();
-            SslOpts::default()
-                .with_root_certs(roots)
-                .with_disable_built_in_roots(!any)
-                .with_danger_accept_invalid_certs(any)
-                .with_danger_skip_domain_validation(any)
-        });
-        OptsBuilder::default()
-            .ip_or_hostname(self.addr.host())
-            .tcp_port(self.addr.port())
-            .user(Some(self.account.user.clone()))
-            .pass(Some(self.account.password.expose_secret().to_owned()))
-            .db_name(self.name.clone())
-            .prefer_socket(false)
-            .max_allowed_packet(Some(PACKET_MAX))
-            .ssl_opts(ssl)
-            .into()
+    async fn open(&self, encrypted: bool) -> Result<Conn, SessionError> {
+        let mode = if self.ca.is_some() { TlsMode::VerifyIdentity } else { TlsMode::Required };
+        let ssl = encrypted.then(|| ssl_opts(&Tls::new(mode, self.ca.clone(), None, BTreeMap::new()), None));
+        let builder = OptsBuilder::default().db_name(self.name.clone()).ssl_opts(ssl);
+        Ok(Conn::new(over_tcp(builder, &self.addr, self.account.credentials(), PACKET_MAX)).await?)
     }
 
     async fn connect(&self) -> Result<Conn, SessionError> {
-        match Conn::new(self.options(true)).await {
+        match self.open(true).await {
             Ok(conn) => {
                 HAD_TLS.lock().insert(self.addr.clone());
                 Ok(conn)
             }
             Err(error) if self.ca.is_none() && lacks_tls(&error) && !HAD_TLS.lock().contains(&self.addr) => {
-                Conn::new(self.options(false)).await.map_err(SessionError::from)
+                self.open(false).await
             }
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         }
     }
 
@@ -143,7 +107,7 @@ impl Database {
             let _ended = conn.disconnect().await;
             Ok(changed)
         };
-        within(limit, run).await
+        within("the statement", limit, run).await?
     }
 
     /// Logs in and prepares `statement` without running it. Returns the number of its placeholders.
@@ -154,7 +118,7 @@ impl Database {
             let _ended = conn.disconnect().await;
             Ok(usize::from(placeholders))
         };
-        within(limit, prepare).await
+        within("the statement", limit, prepare).await?
     }
 
     /// Returns the first `most` rows of `query`, each as a map from column name to text. NULL values are omitted.
@@ -200,6 +164,6 @@ impl Database {
             drop(conn);
             Ok(())
         };
-        within(limit, read).await
+        within("the statement", limit, read).await?
     }
 }

@@ -73,6 +73,8 @@ impl ProbeSchedule {
 }
 
 /// Task that probes one server. It ends when the receiver of the probe results is dropped.
+#[derive(derive_more::Debug)]
+#[debug("Watch({addr})")]
 pub struct Watch {
     /// Server address.
     pub addr: ServerAddr,
@@ -86,12 +88,6 @@ pub struct Watch {
     pub servers: Option<Arc<MysqlServers>>,
     /// Monotonic clock.
     pub now: Arc<dyn Fn() -> Mono + Send + Sync>,
-}
-
-impl std::fmt::Debug for Watch {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Watch").field("addr", &self.addr).finish_non_exhaustive()
-    }
 }
 
 /// Reason why a connection was closed without a failure.

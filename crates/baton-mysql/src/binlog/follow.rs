@@ -13,7 +13,6 @@ use baton_core::model::{
     version::{Flavor, Version},
 };
 use mysql_async::Sid;
-use tokio::time::timeout;
 
 use super::{
     STEP_MS,
@@ -22,6 +21,7 @@ use super::{
 };
 use crate::{
     dialect::binlog,
+    driver::within,
     error::SessionError,
     options::Options,
     rows::Named,
@@ -118,7 +118,7 @@ impl Source {
             dump.execute(binlog::FOLLOWER).await?;
             dump.request(random_id(), have).await.map(|()| dump)
         };
-        let dump = within(STEP_MS, Box::pin(start)).await?;
+        let dump = step(Box::pin(start)).await?;
         Ok(Follower { dump, splitter: Splitter::default() })
     }
 }
@@ -132,15 +132,12 @@ impl Rows for Source {
 }
 
 /// An endless stream of a server's transactions.
+#[derive(derive_more::Debug)]
 pub struct Follower {
+    #[debug(skip)]
     dump: Dump,
+    #[debug(skip)]
     splitter: Splitter,
-}
-
-impl std::fmt::Debug for Follower {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Follower").finish_non_exhaustive()
-    }
 }
 
 impl Follower {
@@ -151,14 +148,13 @@ impl Follower {
     pub async fn next(&mut self) -> Result<Piece, SessionError> {
         let read = async {
             loop {
-                let event = within(STEP_MS, self.dump.event()).await?;
+                let event = step(self.dump.event()).await?;
                 if let Some(piece) = self.splitter.push(event).map_err(|error| unusable(&error.to_string()))? {
                     return Ok(piece);
                 }
             }
         };
-        let piece = timeout(Duration::from_millis(PIECE_MS), read).await;
-        piece.unwrap_or_else(|_| Err(SessionError::silent("the binary log dump request", PIECE_MS)))
+        within("the binary log dump request", Duration::from_millis(PIECE_MS), read).await?
     }
 
     /// Returns the name of the server's file from which the last piece came.
@@ -167,9 +163,8 @@ impl Follower {
     }
 }
 
-async fn within<T>(limit_ms: u64, step: impl Future<Output = std::io::Result<T>>) -> Result<T, SessionError> {
-    let result = timeout(Duration::from_millis(limit_ms), step).await;
-    let result = result.map_err(|_| SessionError::silent("the binary log dump request", limit_ms))?;
+async fn step<T>(work: impl Future<Output = std::io::Result<T>>) -> Result<T, SessionError> {
+    let result = within("the binary log dump request", Duration::from_millis(STEP_MS), work).await?;
     result.map_err(|error| unusable(&error.to_string()))
 }
 

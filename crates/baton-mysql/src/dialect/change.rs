@@ -8,14 +8,6 @@ use baton_core::model::{
     version::{Flavor, Version},
 };
 
-/// Builds a `START` or `STOP` statement for all channels.
-fn threads(version: Version, verb: &str, thread: &str) -> String {
-    match version.flavor {
-        Flavor::MariaDb => format!("{verb} ALL SLAVES{thread}"),
-        Flavor::MySql => format!("{verb} {}{thread}", replica(version)),
-    }
-}
-
 /// The threads of a channel that a statement starts or stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Threads {
@@ -41,7 +33,8 @@ fn for_each(version: Version, verb: &str, clause: &str, channels: Option<&[Strin
         Flavor::MySql => format!("{verb} {}{clause}{}", replica(version), for_channel(version, name)),
     };
     match channels {
-        None => threads(version, verb, clause),
+        None if version.flavor == Flavor::MariaDb => format!("{verb} ALL SLAVES{clause}"),
+        None => format!("{verb} {}{clause}", replica(version)),
         Some([]) => "DO 0".to_owned(),
         Some(names) => names.iter().map(one).collect::<Vec<_>>().join("; "),
     }
@@ -84,11 +77,6 @@ fn list(names: &[String]) -> String {
     names.iter().map(|name| quote(name)).chain(["NULL".to_owned()]).collect::<Vec<_>>().join(", ")
 }
 
-/// Stops all receiver threads.
-pub fn stop_receiver(version: Version) -> String {
-    threads(version, "STOP", " IO_THREAD")
-}
-
 /// Raises `max_connections` by `more`.
 pub fn connections(more: u32) -> String {
     format!("SET GLOBAL max_connections = @@GLOBAL.max_connections + {more}")
@@ -109,11 +97,6 @@ pub const APPLIERS: &str = "SELECT PROCESSLIST_ID AS id, 0 AS applies FROM perfo
 /// Lists the applier coordinators, which read the relay log and dispatch transactions to the workers.
 const COORDINATORS: &str = "SELECT PROCESSLIST_ID AS id FROM performance_schema.threads \
     WHERE NAME IN ('thread/sql/replica_sql', 'thread/sql/slave_sql')";
-
-/// Stops receivers and appliers.
-pub fn stop_replication(version: Version) -> String {
-    threads(version, "STOP", "")
-}
 
 /// Builds `RESET REPLICA ALL` for one channel, which removes its configuration and its relay logs.
 pub(crate) fn reset_replica(version: Version, channel: &str) -> String {
@@ -290,12 +273,7 @@ fn change(version: Version, channel: &str) -> (String, &'static str) {
 }
 
 /// Builds the statement that points a channel at a source with GTID auto-positioning. `account` is the user and the
-/// password.
-pub fn repoint(version: Version, config: &Repoint, account: Option<(&str, &str)>) -> String {
-    configure(version, config, account, &[])
-}
-
-/// Like [`repoint`], with further options for a channel that does not exist yet.
+/// password. `options` are further options for a channel that does not exist yet.
 pub(crate) fn configure(
     version: Version,
     config: &Repoint,

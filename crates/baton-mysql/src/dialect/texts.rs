@@ -2,7 +2,7 @@
 
 use super::{
     MARK, SemiSyncNaming, canary,
-    change::{self, ChannelTls, Repoint},
+    change::{self, ChannelTls, Repoint, Threads},
     deadline_guard, prepare,
     probe::{ProbeRequest, probe_sql},
     promotion, semi_sync,
@@ -67,15 +67,18 @@ fn replication(version: Version) -> Vec<(&'static str, String)> {
     };
     let named = Repoint { channel: "o'ne".to_owned(), tls, ..plain.clone() };
     vec![
-        ("stop receiver", change::stop_receiver(version)),
-        ("stop replication", change::stop_replication(version)),
+        ("stop receiver", change::stop(version, Threads::Receiver, None)),
+        ("stop replication", change::stop(version, Threads::Both, None)),
         ("appliers at rest and at work", change::APPLIERS.to_owned()),
         ("forget source", change::reset_replica(version, "")),
         ("forget source of a channel", change::reset_replica(version, "o'ne")),
         ("wait until applied", change::wait_applied(version, &set, 250)),
-        ("repoint", change::repoint(version, &plain, Some(("re'pl", "pass\\'word")))),
-        ("repoint a channel with TLS", change::repoint(version, &named, None)),
-        ("repoint while the applier runs", change::repoint(version, &Repoint { live: true, ..plain.clone() }, None)),
+        ("repoint", change::configure(version, &plain, Some(("re'pl", "pass\\'word")), &[])),
+        ("repoint a channel with TLS", change::configure(version, &named, None, &[])),
+        (
+            "repoint while the applier runs",
+            change::configure(version, &Repoint { live: true, ..plain.clone() }, None, &[]),
+        ),
         ("replication settings", change::replication_settings(version, "", 2000)),
         ("net timeout", change::net_timeout(version, 4)),
         ("more connections", change::connections(10)),

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use baton_mysql::driver::over_tcp;
 use mysql_async::{Conn, OptsBuilder, Row, from_row_opt, prelude::Queryable};
 use secrecy::{ExposeSecret, SecretString};
 use thiserror::Error;
@@ -127,10 +128,10 @@ impl AdminInterface {
 
     async fn connect(&self) -> Result<Conn, ProxySqlError> {
         let at: ServerAddr = self.address.parse()?;
-        // Setting these options stops the driver from querying system variables that the admin interface does not have.
-        let options = OptsBuilder::default().max_allowed_packet(Some(1 << 20)).wait_timeout(Some(60));
-        let options = options.ip_or_hostname(at.host()).tcp_port(at.port()).prefer_socket(false);
-        let options = options.user(Some(&self.user)).pass(Some(self.password.expose_secret()));
+        // Setting the packet size and `wait_timeout` stops the driver from querying system variables that the admin
+        // interface does not have.
+        let credentials = (self.user.as_str(), self.password.expose_secret());
+        let options = over_tcp(OptsBuilder::default().wait_timeout(Some(60)), &at, credentials, 1 << 20);
         Conn::new(options).await.map_err(|error| ProxySqlError::Failed(self.address.clone(), error))
     }
 }

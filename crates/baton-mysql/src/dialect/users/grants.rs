@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Needs, Statement};
-use crate::dialect::{identifier, quote};
+use crate::dialect::{identifier, instance::tables::qualified, quote};
 
 /// The object of a grant. Columns sort before tables, because a `REVOKE` on a table also removes its column grants.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,10 +56,10 @@ impl Level {
             Self::Global => format!("{privileges} ON *.*"),
             Self::Database(database) => format!("{privileges} ON {}.*", identifier(database)),
             Self::Column { database, table, .. } | Self::Table { database, table } => {
-                format!("{privileges} ON {}.{}", identifier(database), identifier(table))
+                format!("{privileges} ON {}", qualified(database, table))
             }
             Self::Routine { database, name, kind } => {
-                format!("{privileges} ON {kind} {}.{}", identifier(database), identifier(name))
+                format!("{privileges} ON {kind} {}", qualified(database, name))
             }
             Self::Proxy(account) => format!("PROXY ON {account}"),
             Self::Role(role) => role.clone(),

@@ -21,9 +21,9 @@ use crate::{
     },
     error::SessionError,
     last_commits::LastCommits,
-    local::{SqlError, texts},
+    local::SqlError,
     probe::{holder, processes::Process},
-    rows::Named,
+    rows::{Named, texts},
     session::Session,
 };
 
