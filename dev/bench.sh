@@ -10,7 +10,7 @@ for name in knotd haproxy-3 mysqlrouter; do dev/debian/fetch.sh "$name" >/dev/nu
 dev/images/mysql-rootfs.sh >/dev/null
 # For the idle connections of the proxy.
 ulimit -n "$(ulimit -Hn)"
-cargo build --release --features bench --bin baton --bin baton-bench
+cargo build --release --package baton --package baton-bench --features baton/testing,baton-bench/bench --bin baton --bin baton-bench
 # The servers' data must be on a disk, which the usual temporary directory may not be.
 export BATON_INSTANCE=bench BATON_KUBERNETES="${BATON_KUBERNETES:-1.34}" CLUSTER=local TMPDIR=/var/tmp
 trap 'dev/kubernetes/down.sh' EXIT

@@ -26,7 +26,7 @@ demo() {
   dev/needs.sh docker-demo
   mkdir -p "$state/demo"
   echo "- building the images; the first build compiles Baton ..." >&2
-  set -- --build-arg 'PROGRAMS=baton baton-writers' --build-arg CARGO_OPTIONS=--features=writers
+  set -- --build-arg 'PROGRAMS=baton baton-writers' --build-arg 'CARGO_OPTIONS=--package=baton --package=baton-testing'
   docker build "$@" --load --tag localhost/baton:dev --tag localhost/baton-writers:dev .
   docker build "$@" --target programs --output "$state/demo/bin" .
   docker build --load --target demo --tag baton-demo-tools dev/docker

@@ -32,7 +32,7 @@ run_check() {
     workflows) dev/lint/workflows.sh ;;
     clippy) cargo clippy --workspace --all-targets --all-features -- -D warnings ;;
     # The features of the demo. The benchmark makes Cargo reuse the dependencies of the check above.
-    clippy-demo) cargo clippy --workspace --bins --bench input --features writers -- -D warnings ;;
+    clippy-demo) cargo clippy --workspace --bins --bench input -- -D warnings ;;
     clippy-sqlx) cargo clippy --locked --manifest-path "$sqlx" --target-dir target/sqlx -- -D warnings ;;
     doc) dev/doc.sh ;;
     deny) dev/deny.sh ;;

@@ -39,7 +39,10 @@
 pub use {
     baton_api::v1alpha1 as api, baton_backup as backup, baton_client::render, baton_convert as import,
     baton_core as core, baton_engine as engine, baton_mysql as mysql, baton_plugin as plugin,
+    baton_telemetry as telemetry,
 };
+#[cfg(any(test, feature = "testing"))]
+pub use {baton_testing as testing, baton_testing::on_series};
 
 use baton_api::v1alpha1;
 
@@ -50,12 +53,3 @@ pub mod http_client;
 pub mod jobs;
 pub mod k8s;
 pub mod operator;
-pub mod telemetry;
-#[cfg(any(test, feature = "testing"))]
-pub mod testing;
-/// The demo's MySQL clients, without the other test fixtures.
-#[cfg(all(feature = "writers", not(any(test, feature = "testing"))))]
-pub mod testing {
-    pub mod history;
-    pub mod writers;
-}

@@ -38,13 +38,14 @@ install_from_packages() {
   forget_earlier_build
   rm -rf "$CARGO_TARGET_DIR/package"
   git clone --quiet . "$folder/clone"
-  (cd "$folder/clone" && cargo package --workspace --no-verify)
+  (cd "$folder/clone" && cargo package --workspace --exclude baton-bench --no-verify)
   rm -rf "$folder/clone"
   mkdir "$folder/source"
   for package in "$CARGO_TARGET_DIR"/package/*.crate; do tar -xf "$package" -C "$folder/source"; done
   cd "$folder"
   for package in "$BATON_ROOT"/crates/*; do
     name=${package##*/}
+    [ "$name" != baton-bench ] || continue
     patches+=(--config "patch.crates-io.$name.path='$(echo "$folder/source/$name"-[0-9]*)'")
   done
   cargo install --locked --root package "${patches[@]}" --path source/baton-[0-9]*

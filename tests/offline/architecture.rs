@@ -7,22 +7,17 @@ use regex::Regex;
 /// The modules of the root package, each with the other modules that it may use. All may use `core`, `engine` and
 /// `v1alpha1`.
 const MODULES: &[(&str, &[&str])] = &[
-    ("telemetry", &[]),
     ("http_client", &[]),
     ("k8s", &["telemetry"]),
     ("controllers", &["backup", "k8s", "mysql", "http_client", "telemetry"]),
     ("jobs", &["backup", "controllers", "k8s", "mysql", "http_client", "telemetry"]),
-    ("http", &[]),
+    ("http", &["controllers", "k8s", "mysql"]),
     ("operator", &["controllers", "http", "k8s", "telemetry"]),
     ("cli", &["operator", "controllers", "jobs", "backup", "k8s", "mysql", "http", "http_client", "telemetry"]),
-    ("testing", &["api"]),
 ];
 
 /// The modules of `controllers`. Each may use only those before it.
 const CONTROLLERS: &str = "model tasks control waiting shared control_loop unreadable optional_kinds routing failover hooks instances backups proxy quarantine fleet users cluster";
-
-/// The data sources of the HTTP handlers, with the modules that they may use in addition to those of `http`.
-const HTTP_BACKEND: (&str, &[&str]) = ("src/http/backend", &["controllers", "k8s", "mysql"]);
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -57,7 +52,9 @@ fn files_with(modules: &[&str], pattern: &str) -> Vec<String> {
 /// Returns the code of all programs, without their test fixtures.
 pub fn product() -> Vec<(String, String)> {
     let mut files = [code("../src"), code("../crates")].concat();
-    files.retain(|(path, _)| !["/testing", "/tests/", "/bin/"].iter().any(|part| path.contains(part)));
+    files.retain(|(path, _)| {
+        !["/testing", "/tests/", "/baton-testing/", "/baton-bench/"].iter().any(|part| path.contains(part))
+    });
     files
 }
 
@@ -107,9 +104,8 @@ fn modules_use_only_the_layers_below_them() {
     for (module, allowed) in MODULES {
         for (path, text) in code(module) {
             for used in used_paths(&path, &text).into_iter().map(|path| path[0].clone()) {
-                let more = if path.starts_with(HTTP_BACKEND.0) { HTTP_BACKEND.1 } else { &[] };
                 assert!(
-                    [&[*module, "core", "engine", "v1alpha1"], *allowed, more].concat().contains(&&*used),
+                    [&[*module, "core", "engine", "v1alpha1"], *allowed].concat().contains(&&*used),
                     "{path} uses {used}"
                 );
             }
@@ -137,6 +133,7 @@ fn control_loop_status_writes_and_tls_exist_once() {
         "../crates/baton-http",
         "../crates/baton-instance",
         "../crates/baton-client",
+        "../crates/baton-web",
         "jobs",
         "k8s",
         "operator",

@@ -28,7 +28,7 @@ fn missing(words: &BTreeSet<String>, page: &str) -> Vec<String> {
 
 #[test]
 fn every_metric_is_explained() {
-    let names = captures(r#""(baton_[a-z_]+)""#, &["src/telemetry/metrics.rs"]);
+    let names = captures(r#""(baton_[a-z_]+)""#, &["crates/baton-telemetry/src/metrics.rs"]);
     assert!(names.len() > 10, "{names:?}");
     assert_eq!(missing(&names, "docs/metrics.md"), Vec::<String>::new());
 }

@@ -12,7 +12,7 @@ use regex::Regex;
 use super::read;
 
 /// Directories that contain the project's own files.
-const PLACES: [&str; 7] = ["docs", "charts", "crds", "dev", "manifests", "src", "tests"];
+const PLACES: [&str; 8] = ["docs", "charts", "crates", "crds", "dev", "manifests", "src", "tests"];
 
 /// Returns every file in the repository root and under `PLACES`, as a path relative to the root.
 fn files() -> Vec<PathBuf> {

@@ -114,7 +114,7 @@ fn version(chart: &[Value]) -> Value {
     let mode = |kind: &str| json!({ "type": kind, "supported": kind == "AllNamespaces" });
     let modes = ["OwnNamespace", "SingleNamespace", "MultiNamespace", "AllNamespaces"].map(mode);
     // `ByteString` serializes as Base64.
-    let icon = ByteString(page("src/http/ui/files/icon.svg").into_bytes());
+    let icon = ByteString(page("crates/baton-web/src/ui/files/icon.svg").into_bytes());
     json!({
         "apiVersion": "operators.coreos.com/v1alpha1",
         "kind": "ClusterServiceVersion",

@@ -56,11 +56,12 @@ fn released_routes_are_served() {
 
 #[test]
 fn released_metrics_are_exported() {
-    let parts = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/telemetry/metrics")).unwrap();
+    let parts = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/crates/baton-telemetry/src/metrics")).unwrap();
     let parts = parts.map(|file| format!("metrics/{}", file.unwrap().file_name().display()));
     let files =
         parts.filter(|file| file.ends_with(".rs") && file != "metrics/tests.rs").chain(["metrics.rs".to_owned()]);
-    let code = |file| current(&format!("src/telemetry/{file}")).split("#[cfg(test)]").next().unwrap().to_owned();
+    let code =
+        |file| current(&format!("crates/baton-telemetry/src/{file}")).split("#[cfg(test)]").next().unwrap().to_owned();
     let source: String = files.map(code).collect();
     let names = read(LAST, "metrics.txt");
     assert!(names.lines().count() >= 20);

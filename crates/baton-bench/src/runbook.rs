@@ -1,0 +1,201 @@
+//! Measures failovers with a pre-check, a Job and post-hooks. The operator and its Jobs run in pods.
+
+mod cut;
+mod overload;
+mod platform;
+mod pods;
+
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, RandomState},
+    path::Path,
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
+
+use anyhow::Context;
+use baton_testing::{
+    folder::Folder,
+    kubernetes::Kubernetes,
+    series::Series,
+    statistics::Sample,
+    topology::{Options, Topology},
+    writers::{Config, Writers},
+};
+use jiff::Timestamp;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tokio::time::sleep;
+
+use self::{platform::Platform, pods::Hooks};
+use super::{
+    Settings,
+    failover::{self, DEADLINE},
+    manager,
+    table::{Table, Values},
+};
+
+const ONE: &str = "runbook";
+const MANY: &str = "runbook-20";
+const CUT: &str = "runbook-cut";
+pub(crate) const CASES: [&str; 4] = [ONE, MANY, CUT, overload::NAME];
+/// Number of clusters whose primaries die together.
+const CLUSTERS: usize = 20;
+/// Time in which the operator opens its spare sessions, and new pods become idle.
+const SETTLE: Duration = Duration::from_secs(6);
+
+/// Number of clusters that were started. It gives each its own name.
+static STARTED: AtomicU32 = AtomicU32::new(0);
+
+/// Running servers with their writers.
+struct Cluster {
+    name: String,
+    writers: Writers,
+    topology: Topology,
+}
+
+impl Cluster {
+    async fn start(options: &Options, config: impl Fn(Config) -> Config) -> anyhow::Result<Self> {
+        let topology = platform::start_servers(options).await?;
+        let writers = Writers::start(config(Config { pooled: true, ..Config::new(topology.addresses()) })).await?;
+        Ok(Self { name: format!("runbook-{}", STARTED.fetch_add(1, Ordering::Relaxed)), writers, topology })
+    }
+
+    fn kill_primary(&mut self) -> anyhow::Result<()> {
+        Ok(self.topology.servers.first_mut().context("no servers")?.crash()?)
+    }
+
+    /// Waits for the first write on another server, and returns the milliseconds since the writers' time `fault_us`.
+    async fn first_write_ms(&self, fault_us: u64) -> anyhow::Result<f64> {
+        let old = self.topology.servers.first().context("no servers")?.addr().to_string();
+        let at_us = self.writers.written_elsewhere(&old, fault_us, DEADLINE).await;
+        let at_us = at_us.with_context(|| format!("{} has no new primary", self.name))?;
+        Ok(Duration::from_micros(at_us - fault_us).as_secs_f64() * 1000.0)
+    }
+}
+
+/// The measured values, by the label of their row, its unit and the program.
+#[derive(Default)]
+struct Samples(BTreeMap<(String, &'static str), BTreeMap<&'static str, Vec<f64>>>);
+
+impl Samples {
+    fn add(&mut self, label: &str, unit: &'static str, program: &'static str, value: f64) {
+        eprintln!("{label}, with {program}: {value:.1} {unit}");
+        self.0.entry((label.to_owned(), unit)).or_default().entry(program).or_default().push(value);
+    }
+
+    fn add_medians_to(self, table: &mut Table) {
+        for ((label, unit), programs) in self.0 {
+            let medians = programs.into_iter().filter_map(|(program, all)| Some((program, Sample::of(all)?.median)));
+            table.add(label, unit, medians.collect::<Values>());
+        }
+    }
+}
+
+pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table: &mut Table) -> anyhow::Result<()> {
+    let (platform, mut samples) = (Platform::start(kubernetes).await?, Samples::default());
+    let cases = [
+        (ONE, Case { label: "In pods: primary killed, no hooks", clusters: 1, hooks: Hooks::None }),
+        (ONE, Case { label: "In pods: primary killed, runbook", clusters: 1, hooks: Hooks::Runbook }),
+        (MANY, Case { label: "In pods: 20 primaries killed, runbook", clusters: CLUSTERS, hooks: Hooks::Runbook }),
+    ];
+    for (_, case) in (0..settings.runs).flat_map(|_| &cases).filter(|(name, _)| settings.includes(name)) {
+        Box::pin(case.by_baton(kubernetes, &platform, &mut samples)).await?;
+        if let Some(program) = &settings.orchestrator {
+            samples.add(case.label, "ms", "orchestrator", Box::pin(case.by_orchestrator(program, &platform)).await?);
+        }
+    }
+    for _ in (0..settings.runs).filter(|_| settings.includes(CUT)) {
+        Box::pin(cut::measure(kubernetes, &platform, &mut samples)).await?;
+    }
+    samples.add_medians_to(table);
+    if settings.includes(overload::NAME) {
+        Box::pin(overload::measure(kubernetes, &platform, table)).await?;
+    }
+    Ok(())
+}
+
+struct Case {
+    label: &'static str,
+    clusters: usize,
+    hooks: Hooks,
+}
+
+impl Case {
+    async fn start(&self, platform: &Platform) -> anyhow::Result<Vec<Cluster>> {
+        // More servers, or those of 8.0, would need more than two cores.
+        let (options, writers, rate) = match self.clusters {
+            1 => (failover::options(true), 8, 50),
+            _ => (Options { series: Series::Mysql57, replicas: 1, more: Vec::new(), ..failover::options(true) }, 1, 2),
+        };
+        let mut clusters = Vec::new();
+        for _ in 0..self.clusters {
+            clusters.push(Cluster::start(&options, |config| Config { writers, rate, ..config }).await?);
+        }
+        platform.list(&clusters).await?;
+        Ok(clusters)
+    }
+
+    async fn by_baton(
+        &self,
+        kubernetes: &Kubernetes,
+        platform: &Platform,
+        samples: &mut Samples,
+    ) -> anyhow::Result<()> {
+        let clusters = self.start(platform).await?;
+        pods::protect(kubernetes, platform, &clusters, self.hooks).await?;
+        let is_runbook = self.clusters == 1 && self.hooks == Hooks::Runbook;
+        if is_runbook {
+            let used = pods::waiting_job_usage().await?;
+            samples.add("Largest waiting Job, resident memory", "MiB", "Baton", used.memory_kib / 1024.0);
+            samples.add("Largest waiting Job, without the program's file", "MiB", "Baton", used.anonymous_kib / 1024.0);
+            samples.add("Busiest waiting Job, CPU", "millicores", "Baton", used.cpu * 10.0);
+        }
+        samples.add(self.label, "ms", "Baton", kill_primaries(&clusters).await?);
+        let records = pods::finish(kubernetes, &clusters).await?;
+        if self.hooks == Hooks::Runbook {
+            platform.await_job_rows(clusters.len()).await?;
+            let by_job = records.iter().map(|it| f64::from(pods::is_by_job(it))).sum();
+            samples.add(&format!("{}; the Job executed", self.label), "failovers", "Baton", by_job);
+        }
+        if let Some(record) = records.first().filter(|_| is_runbook) {
+            samples.add("Writable primary to the first post-hook", "ms", "Baton", post_hook_ms(platform, record)?);
+        }
+        Ok(())
+    }
+
+    async fn by_orchestrator(&self, program: &Path, platform: &Platform) -> anyhow::Result<f64> {
+        let (clusters, folder) = (self.start(platform).await?, Folder::new()?);
+        let servers: Vec<_> = clusters.iter().flat_map(|cluster| cluster.topology.addresses()).collect();
+        let scripts = if self.hooks == Hooks::Runbook { platform.scripts()? } else { Value::Null };
+        let _orchestrator = manager::orchestrator(program, folder.path(), &servers, &scripts).await?;
+        let last_ms = kill_primaries(&clusters).await?;
+        platform.await_job_rows(if self.hooks == Hooks::Runbook { clusters.len() } else { 0 }).await?;
+        Ok(last_ms)
+    }
+}
+
+/// Kills all primaries at a random time between two probes. Returns the milliseconds until each cluster has had a write.
+async fn kill_primaries(clusters: &[Cluster]) -> anyhow::Result<f64> {
+    sleep(SETTLE + Duration::from_millis(RandomState::new().hash_one(0) % 1000)).await;
+    let pid = |cluster: &Cluster| Pid::from_raw(cluster.topology.servers.first()?.pid()?.try_into().ok()?);
+    let faults: Vec<_> = clusters.iter().map(|cluster| cluster.writers.now_us()).collect();
+    eprintln!("killing at {}", Timestamp::now());
+    for cluster in clusters {
+        // The fixture would wait for each to exit.
+        kill_process(pid(cluster).context("the primary is not running")?, Signal::KILL)?;
+    }
+    let mut last_ms = 0.0_f64;
+    for (cluster, fault_us) in clusters.iter().zip(faults) {
+        last_ms = last_ms.max(cluster.first_write_ms(fault_us).await?);
+    }
+    Ok(last_ms)
+}
+
+/// Returns the milliseconds from the writable primary of `record` to the request of the hook `monitoring`.
+fn post_hook_ms(platform: &Platform, record: &Value) -> anyhow::Result<f64> {
+    let started: Timestamp = record["startedAt"].as_str().context("no startedAt")?.parse()?;
+    let timing = |name: &str| record["timings"][name].as_f64().context("a timing is missing");
+    let called = platform.monitoring_called_at().context("the hook monitoring was not called")?;
+    Ok(called.duration_since(started).as_millis_f64() - (timing("writable")? - timing("detected")?))
+}
