@@ -133,7 +133,7 @@ pub struct Report {
     pub pending: u64,
     /// Number of connections whose login or state can never move. Locks, cursors and transactions do not count.
     pub unmovable: BTreeMap<String, u64>,
-    /// Number of connections that a switchover would close now, by user name and reason. Earlier releases leave it out.
+    /// Number of connections that a switchover would close now, by user name and reason.
     pub would_close: BTreeMap<String, BTreeMap<String, u64>>,
     /// The same for the readers that the stop of their replica would close.
     pub would_close_readers: BTreeMap<String, BTreeMap<String, u64>>,

@@ -16,10 +16,6 @@ type Counts<'a> = BTreeMap<(&'a str, &'a str), u64>;
 pub(super) fn describe<'a>(reports: impl Iterator<Item = &'a Report>) -> Option<String> {
     let (mut writers, mut readers) = Default::default();
     for report in reports {
-        // A proxy of an earlier release names no accounts.
-        if report.would_close.is_empty() {
-            add(&mut writers, "", &report.unmovable);
-        }
         report.would_close.iter().for_each(|(user, reasons)| add(&mut writers, user, reasons));
         report.would_close_readers.iter().for_each(|(user, reasons)| add(&mut readers, user, reasons));
     }
@@ -68,10 +64,10 @@ mod tests {
     fn largest_group_of_all_proxies_comes_first() {
         let of = |reason: &str, count| BTreeMap::from([(reason.to_owned(), count)]);
         let named = Report { would_close: [("app".to_owned(), of("SqlPrepare", 2))].into(), ..Report::default() };
-        let earlier = Report { unmovable: of("BinlogStream", 3), ..Report::default() };
+        let unnamed = Report { would_close: [(String::new(), of("BinlogStream", 3))].into(), ..Report::default() };
         assert_eq!(describe([Report::default()].iter()), None);
         assert_eq!(
-            describe([&earlier, &named, &named].into_iter()).unwrap(),
+            describe([&unnamed, &named, &named].into_iter()).unwrap(),
             "a switchover would close 7 connections: 4 of \"app\" with SqlPrepare (run DEALLOCATE PREPARE), \
              3 with BinlogStream (let the reader reconnect)"
         );

@@ -57,8 +57,6 @@ pub enum Cause {
     ErrantTransactions,
     /// Replication stopped with an error that a restart does not fix.
     ReplicationFailed,
-    /// Too many claims of replaced instances are waiting for inspection. Only earlier releases report this.
-    TooManyRetainedClaims,
     /// The switchover of a rolling update did not succeed.
     SwitchoverFailed,
     /// A script of `spec.instances.initSql` is missing or has failed.

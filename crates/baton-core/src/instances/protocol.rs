@@ -6,7 +6,7 @@
 //! Every request is idempotent and returns at once, with status 200 and the current [`Report`], unless its
 //! documentation says otherwise. A request that does not fit the current phase gets status 409 and a line of text.
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -233,14 +233,9 @@ pub struct Restored {
 }
 
 /// A password, which `Debug` does not print.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(derive_more::Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[debug("Password")]
 pub struct Password(pub String);
-
-impl fmt::Debug for Password {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Password")
-    }
-}
 
 /// Purpose of a generated account, which determines its privileges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
