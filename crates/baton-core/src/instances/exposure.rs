@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{nodes::Nodes, role::State, state::Instance};
+use super::{
+    nodes::Nodes,
+    state::{Instance, State},
+};
 
 /// A part of the Kubernetes cluster that can fail as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -21,8 +21,7 @@ pub use self::storage::size_for_new_claim;
 use super::{
     cause::{Cause, Problem},
     nodes::Nodes,
-    role::State,
-    state::{Instance, Membership, Record, Revision},
+    state::{Instance, Membership, Record, Revision, State},
 };
 use crate::model::{id::ServerAddr, version::Version};
 

@@ -1,8 +1,6 @@
 //! The role of a cluster, and every question of the planner whose answer depends on it.
 
-use std::ops::{Deref, DerefMut};
-
-use super::state::{self, Instance, Switchover};
+use super::state::{Instance, State, Switchover};
 
 /// The persisted role of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,24 +20,15 @@ pub enum Role {
     },
 }
 
-/// Everything that one plan is based on. It extends [`state::State`], which was released and cannot gain a field.
-#[derive(Debug, Clone)]
-pub struct State {
-    common: state::State,
-    pub(super) role: Role,
-    /// The claims of an earlier copy of the source that are not retained yet.
-    pub(super) retired: Vec<u32>,
-}
-
 impl State {
-    /// Creates the state. The instances up to `retired_through` have an earlier copy, and have left the cluster.
-    pub fn new(mut common: state::State, role: Role, retired_through: Option<u32>) -> Self {
-        let retired = common.instances.extract_if(.., |instance| Some(instance.number) <= retired_through);
+    /// Removes the instances up to `retired_through`, which have an earlier copy of the source and have left the cluster.
+    pub fn without_earlier_copy(mut self, retired_through: Option<u32>) -> Self {
+        let retired = self.instances.extract_if(.., |instance| Some(instance.number) <= retired_through);
         let retired = retired.filter(|it| it.claim.as_ref().is_some_and(|claim| !claim.deleting));
-        let retired = retired.map(|instance| instance.number).collect();
+        self.retired = retired.map(|instance| instance.number).collect();
         // An engine that still runs describes the earlier copy, which must not be cloned.
-        common.engine.take_if(|_| role == Role::Copying);
-        Self { common, role, retired }
+        self.engine.take_if(|_| self.role == Role::Copying);
+        self
     }
 
     /// Checks whether the cluster confirms no commits, and therefore has neither semi-sync nor switchovers.
@@ -96,19 +85,5 @@ impl State {
     /// Returns the state of the switchovers that a plan must wait for.
     pub(super) fn awaited_switchover(&self) -> &Switchover {
         if self.is_standby() { &Switchover::Idle } else { &self.switchover }
-    }
-}
-
-impl Deref for State {
-    type Target = state::State;
-
-    fn deref(&self) -> &Self::Target {
-        &self.common
-    }
-}
-
-impl DerefMut for State {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.common
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{
     cause::{Cause, Problem},
     protocol::{Phase, Report},
+    role::Role,
     settings::Config,
 };
 use crate::{
@@ -13,13 +14,15 @@ use crate::{
     report::share::Share,
 };
 
-/// The inputs of one plan that do not depend on the role of the cluster.
+/// Everything that one plan is based on.
 #[derive(Debug, Clone)]
 pub struct State {
     /// Name of the cluster, which is the prefix of the instances' names.
     pub name: String,
     /// The desired state.
     pub spec: Spec,
+    /// The persisted role of the cluster.
+    pub role: Role,
     /// The revisions that have been accepted, by name.
     pub revisions: BTreeMap<String, Revision>,
     /// Result of checking the image and the options of `spec.target`.
@@ -30,6 +33,8 @@ pub struct State {
     pub last_number: u32,
     /// Number of retained claims of removed instances.
     pub retained: usize,
+    /// The claims of an earlier copy of the source that are not retained yet. [`Self::without_earlier_copy`] sets them.
+    pub retired: Vec<u32>,
     /// Whether the status shows that the cluster has had a primary.
     pub had_primary: bool,
     /// Whether the status has a set of semi-sync replicas, from which the engine knows the servers that have every

@@ -7,8 +7,8 @@ use crate::{
     instances::{
         cause::{Cause, Problem},
         protocol::Phase,
-        role::{Role, State},
-        state::{Data, Instance, Membership, Server},
+        role::Role,
+        state::{Data, Instance, Membership, Server, State},
     },
     maintain::rebuild::donor::can_clone,
     model::id::ServerAddr,

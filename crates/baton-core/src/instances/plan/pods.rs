@@ -4,8 +4,7 @@ use super::{Plan, Step, join, revision};
 use crate::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
-    role::State,
-    state::{Data, Instance, Membership},
+    state::{Data, Instance, Membership, State},
 };
 
 /// Time for which an instance whose manager does not respond is assumed to have received data, in milliseconds.

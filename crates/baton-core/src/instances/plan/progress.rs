@@ -1,15 +1,11 @@
 //! Summarizes a plan for the status.
 
 use super::{Plan, rollout, scale};
-use crate::{
-    instances::{
-        cause::Cause,
-        nodes::Nodes,
-        protocol::{Phase, Report},
-        role::State,
-        state::{Errant, Instance, Membership, Pod, Switchover},
-    },
-    report::share::Share,
+use crate::instances::{
+    cause::Cause,
+    nodes::Nodes,
+    protocol::Phase,
+    state::{Errant, Instance, Membership, Pod, State, Switchover},
 };
 
 /// Time after which a usually transient fault is reported as a problem, in milliseconds.
@@ -85,12 +81,13 @@ fn progress(state: &State, nodes: &Nodes, plan: &Plan) -> Option<String> {
 fn activity(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> Option<(u8, String)> {
     let name = state.name_of(instance);
     let rebuilding = instance.server.as_ref().is_some_and(|server| server.errant == Some(Errant::Rebuilding));
+    let share = instance.report.as_ref().and_then(|report| report.share);
     let updating = |name: &String| instance.record.revision.as_ref() == Some(name) && plan.updated < state.spec.count;
     let deleted = |pod: &Pod| pod.deleting && state.revision_of(instance).is_some_and(|it| it.pod_hash != pod.hash);
     let rolling = instance.pod.as_ref().is_some_and(deleted)
         || state.active().any(|other| other.record.revision != instance.record.revision);
     Some(match instance.record.membership {
-        _ if instance.is(Phase::Cloning) => (0, format!("cloning {name}: {}", cloned(instance))),
+        _ if instance.is(Phase::Cloning) => (0, format!("cloning {name}: {}", share.unwrap_or_default())),
         _ if rebuilding => (0, format!("rebuilding {name}")),
         _ if instance.works() => (2, format!("loading the buffer pool of {name}: {}", instance.warming()?)),
         Membership::Leaving => (1, format!("removing {name}")),
@@ -107,10 +104,4 @@ fn activity(state: &State, nodes: &Nodes, instance: &Instance, plan: &Plan) -> O
         Membership::Member if instance.is(Phase::Starting) => (3, format!("starting {name}")),
         Membership::Member => (5, format!("waiting for {name}")),
     })
-}
-
-/// Returns the share of a clone. The manager of an earlier release reports only the percentage.
-fn cloned(instance: &Instance) -> Share {
-    let of_clone = |report: &Report| Share::of(report.clone.as_ref()?.percent.into(), 100, 0);
-    instance.report.as_ref().and_then(|report| report.share.or_else(|| of_clone(report))).unwrap_or_default()
 }

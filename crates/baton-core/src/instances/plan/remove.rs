@@ -4,8 +4,7 @@ use super::{Plan, Step, rollout};
 use crate::instances::{
     cause::Cause,
     protocol::Phase,
-    role::State,
-    state::{Errant, Instance, Membership},
+    state::{Errant, Instance, Membership, State},
 };
 
 /// Number of retained claims up to which a replacement is not delayed.

@@ -4,9 +4,8 @@ use super::{Plan, Step, join, rollout};
 use crate::{
     instances::{
         cause::{Cause, Problem},
-        role::State,
         settings,
-        state::{Check, Instance, Membership, Revision},
+        state::{Check, Instance, Membership, Revision, State},
         upgrade,
     },
     model::version::Version,

@@ -5,8 +5,8 @@ use super::{Plan, Step, progress::SWITCHING, scale};
 use crate::instances::{
     cause::{Cause, Problem},
     protocol::Phase,
-    role::{Role, State},
-    state::{Instance, Membership, Primary, Revision, Switchover},
+    role::Role,
+    state::{Instance, Membership, Primary, Revision, State, Switchover},
     upgrade,
 };
 

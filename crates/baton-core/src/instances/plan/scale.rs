@@ -3,10 +3,7 @@
 use std::cmp::Reverse;
 
 use super::{Plan, Step, join, revision, rollout, storage};
-use crate::instances::{
-    role::State,
-    state::{Instance, Membership, Record},
-};
+use crate::instances::state::{Instance, Membership, Record, State};
 
 /// Adds the missing instances.
 pub(super) fn add(state: &State, plan: &mut Plan) {

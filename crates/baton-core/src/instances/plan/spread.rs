@@ -9,8 +9,7 @@ use super::{Plan, Step, join, revision, rollout};
 use crate::instances::{
     cause::Cause,
     nodes::{Node, Nodes, needs_every_instance},
-    role::State,
-    state::{Instance, Membership, Switchover},
+    state::{Instance, Membership, State, Switchover},
 };
 
 /// Time for which Baton waits for a node to come back or to be replaced, or for the scheduler, in milliseconds.

@@ -12,8 +12,7 @@ use crate::instances::{
     nodes::Nodes,
     plan::{Plan, Step, plan, size_for_new_claim},
     protocol::{CloneProgress, Phase, Report, Volume},
-    role::State,
-    state::{self, Check, Data, Instance, Membership, Record, Revision, Switchover},
+    state::{self, Check, Data, Instance, Membership, Record, Revision, State, Switchover},
 };
 
 /// The persisted part of the planner's state.
@@ -69,20 +68,22 @@ impl World {
         let usable = self.disks.iter().filter(|(it, disk)| **it != OUTSIDE && !disk.retained && !disk.claim.deleting);
         let mut records: BTreeMap<_, _> = usable.map(|(number, _)| (*number, found.clone())).collect();
         records.extend(self.status.records.clone());
-        let common = state::State {
+        let state = State {
             name: "shop".to_owned(),
             spec: self.spec.clone(),
+            role: self.role(),
             revisions: self.status.revisions.clone(),
             check: self.check_state(),
             instances: records.into_iter().map(|(number, record)| self.instance(number, record)).collect(),
             last_number: self.disks.keys().chain(self.pods.keys()).copied().fold(self.status.last_number, u32::max),
             retained: self.retained(),
+            retired: Vec::new(),
             had_primary: self.engine.primary.is_some(),
             has_membership: self.engine.listed.is_some(),
             switchover: if self.engine.switchover.is_some() { Switchover::Running } else { Switchover::Idle },
             engine: self.engine_view(),
         };
-        State::new(common, self.role(), self.status.retired_through)
+        state.without_earlier_copy(self.status.retired_through)
     }
 
     fn check_state(&self) -> Check {

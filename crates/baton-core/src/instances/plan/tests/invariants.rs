@@ -6,8 +6,7 @@
 use super::world::{Pod, World};
 use crate::instances::{
     plan::Step,
-    role::State,
-    state::{Data, Instance},
+    state::{Data, Instance, State},
 };
 
 impl World {

@@ -7,8 +7,8 @@ use crate::instances::{
     nodes::{Node, Nodes, Placement},
     plan::{Step, plan},
     protocol::Phase,
-    role::{Role, State},
-    state::{Data, Instance, Membership},
+    role::Role,
+    state::{Data, Instance, Membership, State},
 };
 
 /// Returns a cluster with one instance on each of the nodes in `placed`. The nodes `a`, `b` and `c` have their own

@@ -7,15 +7,14 @@ use crate::{
         nodes::Nodes,
         plan::{Plan, Step},
         protocol::{Phase, Report},
-        role::{Role, State},
-        state::{self, Membership},
+        state::{Membership, State},
     },
     report::share::Share,
 };
 
-/// Plans a cluster that has no source, without regard to nodes.
-fn plan(state: &state::State) -> Plan {
-    crate::instances::plan::plan(&State::new(state.clone(), Role::Primary, None), &Nodes::default())
+/// Plans a cluster without regard to nodes.
+fn plan(state: &State) -> Plan {
+    crate::instances::plan::plan(state, &Nodes::default())
 }
 
 const OLD: &str = "8.0.40";
@@ -489,7 +488,7 @@ fn claim_of_a_leaving_instance_waits_for_its_comparison_with_the_primary() {
 
 /// Plans from the state of `world`, after changing the reports of the instances that are not the primary.
 fn plan_with(world: &World, change: impl Fn(&mut Report)) -> Plan {
-    let mut state = state::State::clone(&world.state());
+    let mut state = world.state();
     state.instances.iter_mut().filter(|it| !it.is_primary()).filter_map(|it| it.report.as_mut()).for_each(change);
     plan(&state)
 }
@@ -539,7 +538,7 @@ fn rebuild_does_not_delay_the_clone_of_a_new_instance() {
     world.scale(4);
     world.run_until(|world| world.pods.get(&4).is_some_and(|pod| pod.phase == Some(Phase::Cloning)));
     world.pod_mut(4).phase = Some(Phase::Waiting);
-    let mut state = state::State::clone(&world.state());
+    let mut state = world.state();
     state.engine.as_mut().unwrap().rebuilding = true;
     assert!(clones(&plan(&state)));
 }

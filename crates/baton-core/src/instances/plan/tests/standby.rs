@@ -5,8 +5,8 @@ use crate::instances::{
     cause::Cause,
     nodes::Nodes,
     plan::{Step, plan},
-    role::{Role, State},
-    state::{Instance, Membership, Switchover},
+    role::Role,
+    state::{Instance, Membership, State, Switchover},
 };
 
 /// `status.standby` of a cluster that is not the primary side.
