@@ -37,6 +37,8 @@ const DONOR_TIMEOUT: Duration = Duration::from_secs(30);
 const STALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// The error for data that does not fit on the volume. Its text is not reported, because the free space in it changes.
 const ER_CLONE_DISK_SPACE: u16 = 3868;
+/// Part of MySQL's message for a donor that serves another clone (error 3634).
+const BUSY: &str = "concurrent clone";
 
 /// The settings that differ between the clone for a new instance and the clone for a backup.
 #[derive(Debug, Clone, Copy)]
@@ -49,6 +51,20 @@ pub(super) struct Limits {
     pub(super) balanced: bool,
 }
 
+/// A failed clone.
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub(super) problem: Problem,
+    /// Whether the donor has refused, because it serves another clone.
+    pub(super) donor_is_busy: bool,
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        Self { problem, donor_is_busy: false }
+    }
+}
+
 /// Runs a clone, and returns the options that the copy inherits. After a failure, the scratch server is either idle or
 /// dead, so the partial copy can be deleted.
 pub(super) async fn run(
@@ -56,7 +72,7 @@ pub(super) async fn run(
     scratch: &mut Scratch,
     request: &CloneRequest,
     limits: Limits,
-) -> Result<Config, Problem> {
+) -> Result<Config, Failure> {
     let failed = |why: String| {
         let why = SqlError::other(why).without(&request.user, &request.password);
         Problem::new(Cause::CloneFailed, format!("failed to clone {}: {why}", request.donor))
@@ -69,7 +85,7 @@ pub(super) async fn run(
         let options = options::for_new_data(&options::merge(&inherited, &manager.effective_config()));
         *scratch = Scratch::start(&manager.settings, options).await?;
         if let Some(why) = mismatch(scratch, &settings).await.map_err(failed)? {
-            return Err(failed(why));
+            return Err(failed(why).into());
         }
     }
     let relay = relay(&donor, limits).await.map_err(failed)?;
@@ -95,13 +111,14 @@ pub(super) async fn run(
     match copied.await {
         Ok(()) => Ok(inherited),
         Err(error) if error.is(&[ER_CLONE_DISK_SPACE]) => {
-            Err(failed(format!("its data does not fit on the volume; increase {}", limits.size_field)))
+            Err(failed(format!("its data does not fit on the volume; increase {}", limits.size_field)).into())
         }
         Err(error) => {
             if error.code.is_none() {
                 scratch.process.kill().await;
             }
-            Err(failed(error.message))
+            let donor_is_busy = error.message.contains(BUSY);
+            Err(Failure { problem: failed(error.message), donor_is_busy })
         }
     }
 }

@@ -142,7 +142,7 @@ async fn attempt(
                 scratch.process.kill().await;
                 publish(manager, volume.partial_clone(), Some(inherited)).await
             }
-            Err(problem) => {
+            Err(clone::Failure { problem, .. }) => {
                 let partial = volume.partial_clone();
                 if let Err(error) = files::blocking(move || files::remove(&partial)).await {
                     tracing::warn!(%error, "failed to delete a partial clone");

@@ -26,8 +26,6 @@ const REPLICA_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pause between two attempts, before and after [`REPLICA_TIMEOUT`].
 const RETRY: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(15)];
 const WAITING: &str = "waiting for a replica that is free and has caught up";
-/// Part of MySQL's message for a donor that serves another clone (error 3634).
-const BUSY: &str = "concurrent clone";
 
 /// The result of trying one donor.
 enum Attempt {
@@ -127,15 +125,15 @@ async fn attempt(job: &Job<'_>, scratch: &mut Scratch, donor: &Server, confirmed
         clone::Limits { size_field: "spec.backup.scratch.size", rate_mib: job.order.rate_mib, balanced: false };
     let cloned = Box::pin(clone::run(manager, scratch, &donor.0, limits)).await;
     manager.update(|state| state.report.clone = None);
-    match cloned.map_err(|problem| Kind::SourceUnavailable.error(problem.message)) {
+    match cloned {
         Ok(settings) => Ok(Attempt::Copied(settings)),
-        Err(error) if error.message.contains(BUSY) => {
+        Err(failure) if failure.donor_is_busy => {
             let partial = manager.settings.volume().partial_clone();
             files::blocking(move || files::remove(&partial)).await?;
             manager.progress.step(WAITING);
             Ok(Attempt::Busy)
         }
-        Err(error) => Err(error),
+        Err(failure) => Err(Kind::SourceUnavailable.error(failure.problem.message)),
     }
 }
 

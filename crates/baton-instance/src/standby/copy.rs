@@ -86,7 +86,7 @@ async fn clone(
     // The next scratch server deletes a partial clone.
     scratch.process.kill().await;
     let finished = async {
-        let inherited = cloned?;
+        let inherited = cloned.map_err(|failure| failure.problem)?;
         let finish = async {
             let mut server =
                 Box::pin(Offline::start(manager, &options::merge(&inherited, &manager.effective_config()))).await?;
