@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use baton_backup::{
-    Kind, Result, data, estimate,
+    Error, Kind, Result, data, estimate,
     format::Backup,
     plan::Plan,
     replay::{Batch, Replay},
@@ -63,6 +63,8 @@ pub(super) struct Assembly<'a> {
     server: Option<Offline>,
     pub(super) gtids: GtidSet,
     pub(super) last_commit: Option<Timestamp>,
+    /// Whether the start of a server has failed because of the backup's data.
+    pub(super) is_damaged: bool,
     engines: Engines,
     events: Option<Enabled>,
     /// The replayed [`estimate::units`], and the time that they took.
@@ -77,8 +79,9 @@ impl<'a> Assembly<'a> {
         let merges = !config.contains_key(WORKERS)
             && std::thread::available_parallelism().is_ok_and(|cpus| cpus.get() <= FEW_CPUS);
         own.extend(merges.then(|| (WORKERS.to_owned(), "0".to_owned())));
-        let (server, last_commit, engines, events, work) = Default::default();
-        Self { manager, version, own, merges, server, gtids: backup.gtids.clone(), last_commit, engines, events, work }
+        let (server, last_commit, is_damaged, engines, events, work) = Default::default();
+        let gtids = backup.gtids.clone();
+        Self { manager, version, own, merges, server, gtids, last_commit, is_damaged, engines, events, work }
     }
 
     /// Returns the server, after starting it if it does not run.
@@ -101,8 +104,13 @@ impl<'a> Assembly<'a> {
         if let Some(server) = self.server.take() {
             return Ok(self.server.insert(server));
         }
-        let server = self.server.insert(Box::pin(Offline::start(self.manager, options)).await?);
-        replay::compare(&server.gtids().await?, &self.gtids).map_err(|it| Kind::BackupUnusable.error(it.message))?;
+        let started = Box::pin(Offline::start(self.manager, options)).await;
+        self.is_damaged = started.as_ref().is_err_and(log_shows_damage);
+        let server = self.server.insert(started?);
+        if let Err(error) = replay::compare(&server.gtids().await?, &self.gtids) {
+            self.is_damaged = true;
+            return Err(Kind::BackupUnusable.error(error.message));
+        }
         if self.events.is_none() {
             self.events = Some(events::read(server).await?);
         }
@@ -161,6 +169,12 @@ impl<'a> Assembly<'a> {
     }
 }
 
+/// Checks whether MySQL's log blames a failed start on the data. A start can also fail for a lack of memory or for an option.
+fn log_shows_damage(error: &Error) -> bool {
+    let log = error.message.to_lowercase();
+    error.kind == Kind::BackupUnusable && ["corrupt", "check table"].iter().any(|sign| log.contains(sign))
+}
+
 pub(super) fn is_substantial(units: u64) -> bool {
     units >= SUBSTANTIAL
 }
@@ -178,4 +192,18 @@ async fn prepare(manager: &Manager, replay: &mut Replay, index: usize) -> Result
     })
     .await?;
     replay.next(&path, "relay", &manager.progress).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_start_shows_damage_only_if_the_log_blames_the_data() {
+        let corrupt = "mysqld failed to start: Database page corruption on disk";
+        assert!(log_shows_damage(&Kind::BackupUnusable.error(corrupt)));
+        assert!(log_shows_damage(&Kind::BackupUnusable.error("mysqld failed to start: run CHECK TABLE")));
+        assert!(!log_shows_damage(&Kind::BackupUnusable.error("mysqld failed to start: unknown variable")));
+        assert!(!log_shows_damage(&Kind::LocalFailure.error(corrupt)));
+    }
 }

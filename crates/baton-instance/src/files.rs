@@ -198,6 +198,17 @@ pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     to.parent().map_or(Ok(()), sync)
 }
 
+/// Moves `logs` into the data directory `data` as the relay logs `base_name`, and writes their index.
+pub(super) fn place_relay_logs(logs: &[PathBuf], data: &Path, base_name: &str) -> io::Result<()> {
+    let mut index = String::new();
+    for (number, log) in (1..).zip(logs) {
+        let name = format!("{base_name}.{number:06}");
+        fs::rename(log, data.join(&name))?;
+        index += &format!("./{name}\n");
+    }
+    write(&data.join(format!("{base_name}.index")), &index)
+}
+
 /// Flushes a file, or the entries of a directory.
 pub(super) fn sync(path: &Path) -> io::Result<()> {
     File::open(path).and_then(|file| file.sync_all()).map_err(failed("flush", path))

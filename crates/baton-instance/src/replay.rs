@@ -1,6 +1,6 @@
 //! Applies relay logs to an offline server, through a replication channel that has only an applier.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use baton_backup::{Error, Kind, Result, replay::Batch};
 use baton_core::{model::gtid::GtidSet, report::printable};
@@ -11,9 +11,6 @@ use baton_mysql::{
 use tokio::time::{Instant, sleep};
 
 use super::{files, manager::Manager, offline::Offline};
-
-/// The start of the error message of [`compare`].
-pub(super) const WRONG_GTIDS: &str = "the restored server's GTID set is not the planned one";
 
 /// The errors of a full volume, and of too little memory.
 const LOCAL_ERRORS: [&str; 8] = ["3", "1021", "1030", "1037", "1038", "1041", "1114", "1206"];
@@ -44,13 +41,7 @@ pub(super) async fn apply(manager: &Manager, server: &mut Offline, mut batch: Ba
 
 /// Runs the applier on the relay logs. Returns the error at which it has stopped, if any.
 async fn run(manager: &Manager, server: &mut Offline, batch: &Batch) -> Result<Option<Error>> {
-    let (data, mut index) = (manager.settings.volume().partial_clone(), String::new());
-    for (number, file) in (1..).zip(&batch.files) {
-        let name = format!("{RELAY_LOG}.{number:06}");
-        fs::rename(file, data.join(&name))?;
-        index += &format!("./{name}\n");
-    }
-    files::write(&data.join(format!("{RELAY_LOG}.index")), &index)?;
+    files::place_relay_logs(&batch.files, &manager.settings.volume().partial_clone(), RELAY_LOG)?;
     let applied = async {
         server.sql.rows_within(REPLAY_START, CHANNEL_TIMEOUT).await?;
         let failure = wait(server, &batch.recorded()).await?;
@@ -128,7 +119,9 @@ pub(super) fn compare(executed: &GtidSet, planned: &GtidSet) -> Result<()> {
     let (missing, extra) = (planned.subtract(executed), executed.subtract(planned));
     match missing.is_empty() && extra.is_empty() {
         true => Ok(()),
-        false => Err(Kind::LocalFailure.error(format!("{WRONG_GTIDS} (missing: '{missing}', extra: '{extra}')"))),
+        false => Err(Kind::LocalFailure.error(format!(
+            "the restored server's GTID set is not the planned one (missing: '{missing}', extra: '{extra}')"
+        ))),
     }
 }
 

@@ -20,7 +20,6 @@ use super::{Job, contents::Contents, ms_since};
 use crate::{
     assemble::{self, Assembly},
     engines,
-    replay::WRONG_GTIDS,
 };
 
 /// Time for measuring a replay.
@@ -139,6 +138,7 @@ impl Test<'_> {
         };
         self.measured.transfer_ms = if checks { ms_since(started) } else { self.measured.transfer_ms };
         let mut assembly = Assembly::new(manager, &backup, *version);
+        let mut has_damaged_table = false;
         let read = async {
             if let Err(error) = Box::pin(assembly.replay(repository, plan, usize::MAX)).await {
                 if matches!(error.kind, Kind::RepositoryDamaged | Kind::TargetUnreachable) {
@@ -147,13 +147,16 @@ impl Test<'_> {
                 return Err(error);
             }
             manager.progress.step(if checks { "checking the tables" } else { "comparing the tables" });
-            Box::pin(Contents::read(assembly.server().await?, checks, &manager.progress)).await
+            let contents = Box::pin(Contents::read(assembly.server().await?, checks, &manager.progress)).await;
+            has_damaged_table = contents.as_ref().is_err_and(|error| error.kind == Kind::BackupUnusable);
+            contents
         };
         let contents = Box::pin(read).await;
         assembly.discard().await;
         self.measured.units_per_second = assembly.rate().or(self.measured.units_per_second);
+        // The kind of the error is no proof of damage, because a backup can be unusable for only one target.
         let contents = match contents {
-            Err(error) if proves_damage(&error) => Err(self.reject(plan, error).await),
+            Err(error) if assembly.is_damaged || has_damaged_table => Err(self.reject(plan, error).await),
             contents => contents,
         };
         Ok((contents?, assembly.gtids.subtract(&backup.gtids).count()))
@@ -173,29 +176,5 @@ impl Test<'_> {
     async fn record_break(&self, plan: &Plan, reason: &str) -> Result<()> {
         let finding = Finding::Break { before: format!("{}.", plan.backup.id), after: plan.backup.time, only_on: None };
         finding.store(&self.job.repository, reason).await
-    }
-}
-
-/// Checks whether a failure of the restored server lies in the backup's data. A start can also fail for a lack of memory or
-/// for an option, and a backup can be unusable for only one target.
-fn proves_damage(error: &Error) -> bool {
-    let signs = ["corrupt", "check table", &WRONG_GTIDS.to_lowercase()];
-    error.kind == Kind::BackupUnusable && signs.iter().any(|sign| error.message.to_lowercase().contains(sign))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_damaged_data_rejects_a_backup() {
-        let rejects = |message: &str| proves_damage(&Kind::BackupUnusable.error(message));
-        assert!(rejects("mysqld failed to start: Database page corruption on disk"));
-        assert!(rejects("CHECK TABLE `a`.`b` failed: error") && rejects(WRONG_GTIDS));
-        assert!(
-            !rejects("mysqld failed to start: unknown variable")
-                && !rejects("the backup has transactions from after the target")
-        );
-        assert!(!proves_damage(&Kind::LocalFailure.error(WRONG_GTIDS)));
     }
 }

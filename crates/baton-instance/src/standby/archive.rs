@@ -1,7 +1,5 @@
 //! Feeds the head from the source's archive, one batch of relay logs at a time.
 
-use std::{fmt::Write as _, fs, io};
-
 use baton_backup::{Progress, Result, histories::Opened, replay::Replay, standby::archive};
 use baton_core::model::{gtid::GtidSet, version::Version};
 use baton_mysql::dialect::instance::standby::{APPLY_FILES, RELAY_LOG};
@@ -23,16 +21,7 @@ pub(super) async fn start(
     let mut replay = Replay::new(&history.repository, &plan, version).await?;
     let Some(batch) = replay.next(&folder, RELAY_LOG, &Progress::default()).await? else { return Ok(None) };
     let planned = batch.planned().clone();
-    files::blocking(move || {
-        let mut index = String::new();
-        for (number, file) in (1..).zip(&batch.files) {
-            let name = format!("{RELAY_LOG}.{number:06}");
-            fs::rename(file, data.join(&name))?;
-            writeln!(index, "./{name}").map_err(io::Error::other)?;
-        }
-        files::write(&data.join(format!("{RELAY_LOG}.index")), &index)
-    })
-    .await?;
+    files::blocking(move || files::place_relay_logs(&batch.files, &data, RELAY_LOG)).await?;
     manager.connect().await?.execute(APPLY_FILES).await?;
     Ok(Some(planned))
 }
