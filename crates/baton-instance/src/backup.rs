@@ -10,6 +10,7 @@ mod test;
 
 use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
 
+use backon::{ConstantBuilder, Retryable};
 use baton_backup::{
     Kind, Result, assignments, data,
     estimate::Measured,
@@ -213,21 +214,15 @@ impl Job<'_> {
     /// Returns the transactions that the writable primary has confirmed, its time and its epoch.
     async fn confirmed(&self) -> Result<(GtidSet, Timestamp, u64)> {
         let started = Instant::now();
-        loop {
-            let sources = self.assignment().sources;
-            let position = async { sources.primary()?.confirmed(&mut sources.primary()?.connect().await?).await };
-            match position.await {
-                Ok(seen) => {
-                    return Ok((
-                        seen.executed,
-                        Timestamp::from_microsecond(seen.now_us).unwrap_or_default(),
-                        sources.epoch,
-                    ));
-                }
-                Err(error) if started.elapsed() >= PRIMARY_TIMEOUT => return Err(error),
-                Err(_) => sleep(POLL).await,
-            }
-        }
+        let attempt = || self.confirmed_now();
+        let pause = ConstantBuilder::new().with_delay(POLL).without_max_times();
+        attempt.retry(pause).when(|_| started.elapsed() < PRIMARY_TIMEOUT).await
+    }
+
+    async fn confirmed_now(&self) -> Result<(GtidSet, Timestamp, u64)> {
+        let sources = self.assignment().sources;
+        let seen = sources.primary()?.confirmed(&mut sources.primary()?.connect().await?).await?;
+        Ok((seen.executed, Timestamp::from_microsecond(seen.now_us).unwrap_or_default(), sources.epoch))
     }
 
     /// Waits until the primary's `gtid_executed` has all of the copy's transactions. A replica can apply a transaction

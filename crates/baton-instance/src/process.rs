@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use backon::{ConstantBuilder, Retryable};
 use baton_core::instances::cause::Problem;
 use baton_mysql::local::{Login, Sql};
 use rustix::{
@@ -38,8 +39,8 @@ const IDLE: Duration = Duration::from_secs(30);
 const START_IDLE: Duration = Duration::from_secs(600);
 /// Limit of a shutdown whose disk I/O continues or cannot be read.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Interval between attempts to connect to a starting server.
-const POLL: Duration = Duration::from_millis(50);
+/// Pause between attempts to connect to a starting server, or to take its [`lock`].
+const POLL: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_millis(50)).without_max_times();
 /// Time to wait for a killed server to release its [`lock`].
 const RELEASE: Duration = Duration::from_secs(5);
 /// Errors with which a server refuses an account: host not allowed, access denied, and plugin not loaded.
@@ -134,21 +135,18 @@ pub(super) fn command(program: &Path, option_file: &Path) -> Command {
 /// [`io::ErrorKind::WouldBlock`] if another process holds the lock.
 pub(super) async fn lock(volume: Volume<'_>) -> io::Result<File> {
     let deadline = Instant::now() + RELEASE;
-    loop {
+    let attempt = || {
         let (path, tablespace) = (volume.server_lock(), volume.temporary_tablespace());
-        let attempt = move || {
+        files::blocking(move || {
             let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
             file.try_lock()?;
             if tablespace.try_exists()? {
                 fcntl_lock(File::options().write(true).open(tablespace)?, FlockOperation::NonBlockingLockExclusive)?;
             }
             Ok(file)
-        };
-        match files::blocking(attempt).await {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock && Instant::now() < deadline => sleep(POLL).await,
-            result => return result,
-        }
-    }
+        })
+    };
+    attempt.retry(POLL).when(|error| error.kind() == io::ErrorKind::WouldBlock && Instant::now() < deadline).await
 }
 
 impl Mysqld {
@@ -171,14 +169,8 @@ impl Mysqld {
     /// Waits until the server accepts `login`. There is no deadline, because crash recovery and upgrades can take
     /// hours.
     pub(super) async fn wait_for(&mut self, login: &Login) -> Result<(), Problem> {
-        let attempts = async {
-            loop {
-                match Sql::connect(login).await {
-                    Err(error) if !error.is(&REFUSED) => sleep(POLL).await,
-                    connected => return connected,
-                }
-            }
-        };
+        let connect = || Sql::connect(login);
+        let attempts = connect.retry(POLL).when(|error| !error.is(&REFUSED));
         let what = tokio::select! {
             exit = self.exited() => exit.describe("mysqld failed to start"),
             connected = attempts => match connected {
