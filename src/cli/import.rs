@@ -155,7 +155,8 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
 }
 
 fn print(outcome: Result<Imported, Refused>, mut warnings: Vec<String>, common: &CommonArgs) -> Result<(), Refused> {
-    let mut imported = outcome?;
+    // A wrongly guessed encoding can be the reason why the file is refused.
+    let mut imported = outcome.map_err(|Refused(reasons)| Refused([reasons, warnings.clone()].concat()))?;
     warnings.append(&mut imported.report.next);
     imported.report.next = warnings;
     let report = imported.report.to_string();

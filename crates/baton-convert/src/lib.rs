@@ -12,6 +12,7 @@
 )]
 
 pub mod clusters;
+pub mod encoding;
 pub mod hook;
 pub mod manifest;
 pub mod mha;

@@ -1,8 +1,11 @@
 //! Decoding of an imported file: size limit, character encoding and line endings.
 
-use encoding_rs::{Encoding, GB18030, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::UTF_8;
 
-use super::Refused;
+use super::{
+    Refused,
+    encoding::{guess, unicode_form},
+};
 
 /// Maximum file size, in bytes. Real files have about 10 KiB.
 pub const FILE_LEN_MAX: usize = 1 << 20;
@@ -24,12 +27,7 @@ pub struct Decoded {
 /// [`Refused`] if the file is too large or is not text.
 pub fn decode(bytes: &[u8]) -> Result<Decoded, Refused> {
     check_size(bytes.len())?;
-    let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or(match bytes {
-        [0, 1..=u8::MAX, ..] => (UTF_16BE, 0),
-        [1..=u8::MAX, 0, ..] => (UTF_16LE, 0),
-        _ => (UTF_8, 0),
-    });
-    let bytes = bytes.get(mark..).unwrap_or_default();
+    let (encoding, bytes) = unicode_form(bytes);
     let decoded = if encoding == UTF_8 {
         by_line(bytes)
     } else {
@@ -67,7 +65,7 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// Decodes each line by itself, because files that were edited on several machines mix encodings.
 fn by_line(bytes: &[u8]) -> Decoded {
     let legacy: Vec<_> = lines(bytes).filter(|line| str::from_utf8(line).is_err()).collect();
-    let (encoding, name) = if is_gbk(&legacy.join(&b'\n')) { (GB18030, "GBK") } else { (WINDOWS_1252, "Latin-1") };
+    let (encoding, name) = guess(&legacy.join(&b'\n'), usize::MAX);
     let (mut text, mut guessed) = (String::with_capacity(bytes.len()), Vec::new());
     for (index, line) in lines(bytes).enumerate() {
         if index > 0 {
@@ -94,11 +92,14 @@ fn by_line(bytes: &[u8]) -> Decoded {
     Decoded { text, warning }
 }
 
-/// Guesses whether the bytes are GBK rather than Latin-1. In GBK most non-ASCII bytes come in pairs, and in Latin-1
-/// most stand alone.
-fn is_gbk(bytes: &[u8]) -> bool {
-    let (alone, paired): (Vec<_>, Vec<_>) =
-        bytes.split(u8::is_ascii).map(<[u8]>::len).filter(|len| *len > 0).partition(|len| *len == 1);
-    let valid = GB18030.decode_without_bom_handling_and_without_replacement(bytes).is_some();
-    valid && paired.iter().sum::<usize>() > 2 * alone.len()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latin_1_that_is_also_valid_gbk_is_read_as_latin_1() {
+        let decoded = decode(b"user=dba\npassword=M\xfcller\n").unwrap();
+        assert_eq!(decoded.text, "user=dba\npassword=Müller\n");
+        assert!(decoded.warning.unwrap().contains("Latin-1 (line 2)"));
+    }
 }

@@ -1,7 +1,6 @@
 //! Parses one HTTP response of an inventory. Rows go to the [`Reader`] one by one; the document is never built in memory.
 
-mod encoding;
-
+use baton_convert::encoding::{self, Text};
 use serde_json::value::RawValue;
 
 use super::{
@@ -47,9 +46,14 @@ pub(super) fn read(body: &[u8], charset: Option<&str>, pointer: &str, reader: &m
     if body.len() > RESPONSE_MAX {
         return Err(too_long());
     }
-    let (document, warning) = encoding::decode(body, charset, RESPONSE_MAX).ok_or_else(too_long)?;
-    let root: &RawValue =
-        serde_json::from_str(&document).map_err(|error| format!("the response is not valid JSON: {error}"))?;
+    let Text { text: document, guessed } = encoding::decode(body, charset, RESPONSE_MAX).ok_or_else(too_long)?;
+    let warning = guessed
+        .map(|name| format!("the response is not UTF-8 and was read as {name}; set its charset in Content-Type"));
+    let root: &RawValue = serde_json::from_str(&document).map_err(|error| match &warning {
+        // A wrong guess can add or remove a backslash.
+        Some(warning) => format!("the response is not valid JSON: {error}; {warning}"),
+        None => format!("the response is not valid JSON: {error}"),
+    })?;
     let mut hints = Hints::default();
     let rows = find_rows(root, pointer, &mut hints)?;
     entries(rows, |_, row| add_row(row, reader))?;

@@ -78,6 +78,18 @@ fn a_comment_in_gbk_or_latin_1_changes_no_cluster() {
 }
 
 #[test]
+fn latin_1_that_is_also_valid_gbk_is_read_as_latin_1() {
+    let inventory = parse(b"[{\"name\": \"shop\", \"host\": \"a\", \"zone\": \"M\xfcller\"}]", "").unwrap();
+    assert_eq!(inventory.clusters["shop"].servers[0].zone.as_deref(), Some("Müller"));
+    assert!(inventory.warnings[0].contains("read as Latin-1"), "{inventory:?}");
+}
+
+#[test]
+fn invalid_json_in_a_guessed_encoding_names_the_encoding() {
+    assert!(parse(b"[\"M\xfcller", "").unwrap_err().contains("not UTF-8 and was read as Latin-1"));
+}
+
+#[test]
 fn input_past_a_limit_is_refused_with_the_limit() {
     let rows = |count: usize| format!("[{}]", vec![r#"{"a":1}"#; count].join(","));
     assert!(parse(rows(1_000_000).as_bytes(), "").unwrap_err().contains("limit of 10000 rows"));
