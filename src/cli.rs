@@ -10,6 +10,7 @@ mod job;
 mod proxy;
 mod replay;
 mod repository;
+mod runtime;
 mod traces;
 
 use std::{
@@ -23,18 +24,19 @@ use baton_convert::orchestrator::reload;
 use baton_plugin::{cli as plugin, cli::fail};
 use clap::{Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::{
+    runtime::Builder,
+    signal::unix::{Signal, SignalKind, signal},
+};
 use tokio_util::sync::CancellationToken;
 
+use self::runtime::{block_on_with, exit_code, start_logging};
 use crate::{
     controllers::shared::allowed_routes::AllowedRoutes,
     core::{election::Timing, report::printable, shards::SHARDS_MAX},
     http::{backend::reload::Files, openapi},
     operator::{self, AppError, Settings, Sharding},
-    telemetry::{
-        logging::{self, Format, Level},
-        monitoring,
-    },
+    telemetry::{logging::Format, monitoring},
     v1alpha1::crds,
 };
 
@@ -217,8 +219,8 @@ pub fn main() -> ExitCode {
         Command::Alerts { runbooks, essential: false } => print(monitoring::rules(&runbooks)),
         Command::Operator(operator) => run(*operator),
         Command::Job(job) => job::run(job),
-        Command::Instance(command) => instance::run(command),
-        Command::Proxy(settings) => proxy::run(settings),
+        Command::Instance(command) => exit_code(instance::run(command)),
+        Command::Proxy(settings) => exit_code(proxy::run(settings)),
         Command::Hook(hook) => hook::run(hook),
         Command::Kubectl(plugin) => plugin::run(*plugin),
         Command::Import(import) => import::run(import),
@@ -228,23 +230,16 @@ pub fn main() -> ExitCode {
 }
 
 fn print(text: Result<String, impl std::fmt::Display>) -> ExitCode {
-    match text
-        .map_err(|error| error.to_string())
-        .and_then(|text| std::io::stdout().lock().write_all(text.as_bytes()).map_err(|error| error.to_string()))
-    {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(&error, 1),
+    match text {
+        Ok(text) => exit_code(std::io::stdout().lock().write_all(text.as_bytes())),
+        Err(error) => fail(&error.to_string(), 1),
     }
 }
 
 fn run(operator: Operator) -> ExitCode {
-    let level = match operator.log_level.parse::<Level>() {
-        Ok(level) => level,
-        Err(error) => return fail(&error.to_string(), 2),
-    };
-    let level = match logging::start(&level, operator.log_format.into()) {
+    let level = match start_logging(&operator.log_level, operator.log_format.into()) {
         Ok(control) => control,
-        Err(error) => return fail(&error.to_string(), 1),
+        Err(error) => return fail(&error.to_string(), 2),
     };
     let api = match operator.access.settings() {
         Ok(api) => api,
@@ -274,27 +269,21 @@ fn run(operator: Operator) -> ExitCode {
         files: operator.orchestrator_settings.map(|folder| Files { folder, reader: reload::read }),
     };
     raise_open_files_limit();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return fail(&error.to_string(), 1),
-    };
-    let stop = CancellationToken::new();
-    let outcome = runtime.block_on(async {
+    let outcome = block_on_with(Builder::new_multi_thread().worker_threads(2), async {
         // Install the signal handlers before serving anything, so that a process that appears to be running always
         // shuts down gracefully on SIGTERM.
-        let signals = Signals::new()?;
-        Ok::<_, std::io::Error>(tokio::select! {
+        let signals = Signals::new().map_err(|error| format!("failed to install the signal handlers: {error}"))?;
+        let stop = CancellationToken::new();
+        Ok::<_, String>(tokio::select! {
             outcome = operator::run(settings, stop.clone()) => Some(outcome),
             () = signals.second(&stop) => None,
         })
     });
-    runtime.shutdown_background();
-    match outcome {
-        Ok(Some(Ok(()))) => ExitCode::SUCCESS,
+    match outcome.unwrap_or_else(|error| Err(error.to_string())) {
         Ok(Some(Err(error @ AppError::Lost(_)))) => fail(&error.to_string(), 3),
-        Ok(Some(Err(error))) => fail(&error.to_string(), 1),
+        Ok(Some(outcome)) => exit_code(outcome),
         Ok(None) => ExitCode::from(143),
-        Err(error) => fail(&format!("failed to install the signal handlers: {error}"), 1),
+        Err(error) => fail(&error, 1),
     }
 }
 

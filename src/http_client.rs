@@ -2,10 +2,10 @@
 
 pub mod fill;
 
-use std::{collections::BTreeMap, env, fmt::Write, time::Duration};
+use std::{collections::BTreeMap, env, time::Duration};
 
 use reqwest::{
-    Certificate, Client, Method, RequestBuilder, Response, StatusCode,
+    Certificate, Client, ClientBuilder, Method, RequestBuilder, Response, StatusCode,
     header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue},
     redirect::Policy,
 };
@@ -37,17 +37,10 @@ pub struct Request {
     pub timeout: Duration,
 }
 
-/// Sends a request and returns the status code of a successful response.
-///
-/// # Errors
-/// The reason why the request failed, or the status and the start of the body of a non-2xx response.
-pub async fn send(request: &Request, variables: &BTreeMap<String, String>) -> Result<u16, String> {
-    let response = dispatch(request, variables).await?;
-    let status = response.status();
-    if status.is_success() {
-        return Ok(status.as_u16());
-    }
-    Err(describe(status, &first_page(response).await))
+/// Returns the builder of a client for Baton's own pods, which uses no proxy and follows no redirect.
+pub(crate) fn direct() -> ClientBuilder {
+    baton_http::tls::install_provider();
+    Client::builder().no_proxy().redirect(Policy::none())
 }
 
 /// Reads the start of a response's body.
@@ -66,18 +59,9 @@ pub(crate) fn describe(status: StatusCode, page: &[u8]) -> String {
     format!("the server responded with HTTP {status}: {text}")
 }
 
-/// Sends a request and returns the body of a successful response.
-///
-/// # Errors
-/// The request failed, the status is not 2xx, or the body is longer than `max_bytes` bytes. The message does not quote
-/// the body.
-pub async fn fetch(request: &Request, max_bytes: usize) -> Result<Vec<u8>, String> {
-    read(open(request).await?, max_bytes).await
-}
-
 /// Sends a request, and returns a successful response before its body is read.
 pub(crate) async fn open(request: &Request) -> Result<Response, String> {
-    let response = dispatch(request, &BTreeMap::new()).await?;
+    let response = dispatch(request).await?;
     if response.status().is_success() {
         Ok(response)
     } else {
@@ -90,7 +74,7 @@ pub(crate) async fn open(request: &Request) -> Result<Response, String> {
 /// # Errors
 /// The request failed, or the body is longer than `max_bytes` bytes.
 pub async fn exchange(request: &Request, max_bytes: usize) -> Result<(StatusCode, Vec<u8>), String> {
-    let response = dispatch(request, &BTreeMap::new()).await?;
+    let response = dispatch(request).await?;
     Ok((response.status(), read(response, max_bytes).await?))
 }
 
@@ -110,8 +94,8 @@ pub(crate) async fn read(mut response: Response, max_bytes: usize) -> Result<Vec
     Ok(body)
 }
 
-async fn dispatch(request: &Request, variables: &BTreeMap<String, String>) -> Result<Response, String> {
-    build(request, variables, &BTreeMap::new())?.send().await.map_err(|error| error_message(&error))
+async fn dispatch(request: &Request) -> Result<Response, String> {
+    build(request, &BTreeMap::new(), &BTreeMap::new())?.send().await.map_err(|error| error_message(&error))
 }
 
 /// Fills in a request. `secrets` are further variables, which the default body omits.
@@ -197,17 +181,13 @@ fn headers(request: &Request, value: impl Fn(&str) -> Option<String> + Copy) -> 
 
 /// Formats an error with its causes. Omits the URL, which may contain secrets.
 pub(crate) fn error_message(error: &reqwest::Error) -> String {
-    let mut text = match () {
-        () if error.is_timeout() => "the request timed out".to_owned(),
-        () if error.is_connect() => "failed to connect".to_owned(),
-        () => "the request failed".to_owned(),
+    let summary = match () {
+        () if error.is_timeout() => "the request timed out",
+        () if error.is_connect() => "failed to connect",
+        () => "the request failed",
     };
-    let mut cause = std::error::Error::source(error);
-    while let Some(next) = cause {
-        let _infallible = write!(text, ": {next}");
-        cause = next.source();
-    }
-    text
+    let causes: String = anyhow::Chain::new(error).skip(1).map(|cause| format!(": {cause}")).collect();
+    format!("{summary}{causes}")
 }
 
 #[cfg(test)]
@@ -246,7 +226,8 @@ mod tests {
     #[tokio::test]
     async fn only_the_start_of_a_huge_error_page_is_read() {
         let (request, server) = huge_page("500 Internal Server Error").await;
-        let error = send(&request, &BTreeMap::new()).await.unwrap_err();
+        let response = dispatch(&request).await.unwrap();
+        let error = describe(response.status(), &first_page(response).await);
         assert_eq!(error, format!("the server responded with HTTP 500 Internal Server Error: {}", "x".repeat(256)));
         assert!(server.await.unwrap() < 50, "more than the socket buffers hold was read");
     }
@@ -279,7 +260,8 @@ mod tests {
                 ca: None,
                 timeout: Duration::from_secs(10),
             };
-            let response = dispatch(&request, &[("BATON_EPOCH".to_owned(), "7".to_owned())].into()).await.unwrap();
+            let variables = BTreeMap::from([("BATON_EPOCH".to_owned(), "7".to_owned())]);
+            let response = build(&request, &variables, &BTreeMap::new()).unwrap().send().await.unwrap();
             response.text().await.unwrap()
         };
         assert_eq!(sent("POST", None).await, r#"{"BATON_EPOCH":"7"}"#);

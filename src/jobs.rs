@@ -1,10 +1,7 @@
-//! The programs that run in Jobs and in the archiver's pod: failovers, exports and the archiver. `cli::hook` runs the
-//! built-in hooks, and `baton-instance` the backups.
+//! The programs that run in Jobs and Deployments: failovers, waiting Jobs, the archiver and the proxy. `cli::hook` runs
+//! the built-in hooks, `baton-backup` the exports, and `baton-instance` the backups.
 
 pub(crate) mod archive;
-pub mod failover;
+pub(crate) mod failover;
 pub(crate) mod proxy;
 pub(crate) mod waiting;
-
-#[doc(inline)]
-pub use baton_backup::export;

@@ -1,17 +1,17 @@
 //! `baton job export`: exports errant transactions. Credentials come only from environment variables, so that they do
 //! not appear in the process list.
 
-use std::{env, fs, path::PathBuf, process::ExitCode, time::Duration};
+use std::{env, fs, path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use secrecy::SecretString;
 
-use super::fail;
+use super::runtime::{block_on, start_logging, variable};
 use crate::{
     backup::export::{self, ExportRequest, s3},
     core::model::{gtid::GtidSet, id::ServerAddr},
     mysql::options::{Account, Pem, Tls, TlsMode},
-    telemetry::logging::{self, Format, Level},
+    telemetry::logging::Format,
 };
 
 /// TLS mode, with the same values as `spec.tls.mode`.
@@ -100,18 +100,12 @@ pub(super) struct Export {
     tls_name: Option<String>,
 }
 
-pub(super) fn run(export: Export) -> ExitCode {
+pub(super) fn run(export: Export) -> Result<(), String> {
     // Silence the certificate verifier. It would log on every connection attempt, and the final error reports the same
     // problem.
-    let level: Result<Level, _> = "warn,baton=info,rustls_platform_verifier=off".parse();
-    let started = level.map_err(|error| error.to_string());
-    let started = started
-        .and_then(|level| logging::start(&level, Format::automatic()).map(drop).map_err(|error| error.to_string()));
-    let outcome = started.and_then(|()| order(export)).and_then(|order| save(&order));
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(&error, 1),
-    }
+    let level = "warn,baton=info,rustls_platform_verifier=off";
+    start_logging(level, Format::automatic()).map_err(|error| error.to_string())?;
+    save(&order(export)?)
 }
 
 fn order(args: Export) -> Result<ExportRequest, String> {
@@ -122,7 +116,8 @@ fn order(args: Export) -> Result<ExportRequest, String> {
         Some((certificate, key)) => Some((pem(certificate)?, pem(key)?)),
         None => None,
     };
-    let account = Account { user: secret("BATON_USERNAME")?, password: SecretString::from(secret("BATON_PASSWORD")?) };
+    let account =
+        Account { user: variable("BATON_USERNAME")?, password: SecretString::from(variable("BATON_PASSWORD")?) };
     let names = args.tls_name.map(|name| (args.server.clone(), name)).into_iter().collect();
     Ok(ExportRequest {
         tls: Tls::new(args.tls_mode.into(), ca, client, names),
@@ -139,10 +134,6 @@ fn order(args: Export) -> Result<ExportRequest, String> {
     })
 }
 
-fn secret(name: &str) -> Result<String, String> {
-    env::var(name).map_err(|error| format!("failed to read {name}: {error}"))
-}
-
 fn bucket(args: Bucket) -> Result<Option<s3::Bucket>, String> {
     let Some(name) = args.s3_bucket else { return Ok(None) };
     Ok(Some(s3::Bucket {
@@ -150,17 +141,16 @@ fn bucket(args: Bucket) -> Result<Option<s3::Bucket>, String> {
         endpoint: args.s3_endpoint,
         region: args.s3_region,
         prefix: args.s3_prefix,
-        key_id: secret("BATON_S3_ACCESS_KEY_ID")?.into(),
-        key: secret("BATON_S3_SECRET_ACCESS_KEY")?.into(),
-        token: secret("BATON_S3_SESSION_TOKEN").ok().map(SecretString::from),
-        ca: secret("BATON_S3_CA").ok().map(|pem| Pem(pem.into_bytes())),
+        key_id: variable("BATON_S3_ACCESS_KEY_ID")?.into(),
+        key: variable("BATON_S3_SECRET_ACCESS_KEY")?.into(),
+        token: variable("BATON_S3_SESSION_TOKEN").ok().map(SecretString::from),
+        ca: variable("BATON_S3_CA").ok().map(|pem| Pem(pem.into_bytes())),
     }))
 }
 
 fn save(order: &ExportRequest) -> Result<(), String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| error.to_string())?;
-    let manifest = runtime.block_on(export::save(order, &order.server)).map_err(|error| error.to_string())?;
+    let saved = block_on(export::save(order, &order.server)).map_err(|error| error.to_string())?;
+    let manifest = saved.map_err(|error| error.to_string())?;
     tracing::info!(
         server = %order.server, file = manifest.file, bytes = manifest.bytes, sha256 = manifest.sha256,
         count = manifest.count, location = %order.place(&manifest), "exported the errant transactions",

@@ -9,7 +9,10 @@ use std::{collections::BTreeMap, env, fs, io::Write, path::Path, process::ExitCo
 use clap::{Args, Subcommand};
 use secrecy::SecretString;
 
-use super::fail;
+use super::{
+    fail,
+    runtime::{block_on, variable},
+};
 use crate::{
     controllers::{
         routing::clients::dns::{DnsRoute, Key},
@@ -99,11 +102,7 @@ pub(super) struct Dns {
 }
 
 pub(super) fn run(hook: Hook) -> ExitCode {
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return fail(&error.to_string(), 1),
-    };
-    let outcome = runtime.block_on(async {
+    let outcome = block_on(async {
         match hook {
             Hook::Http(http) => http::run(http).await,
             Hook::Sql(sql) => sql::run(sql).await,
@@ -112,6 +111,7 @@ pub(super) fn run(hook: Hook) -> ExitCode {
             Hook::Dns(dns) => update_dns(dns).await,
         }
     });
+    let outcome = outcome.unwrap_or_else(|error| Err(error.to_string()));
     // The operator keeps the end of a long message, but here the start matters most.
     let shorten = |text: String| match text.char_indices().nth(MESSAGE_LEN_MAX) {
         Some((end, _)) => format!("{}...", text.get(..end).unwrap_or_default()),
@@ -153,7 +153,7 @@ fn trim_newline(text: &str) -> String {
 }
 
 fn secret(name: &str) -> Result<String, String> {
-    env::var(name).map(|text| trim_newline(&text)).map_err(|error| format!("failed to read {name}: {error}"))
+    variable(name).map(|text| trim_newline(&text))
 }
 
 async fn update_dns(args: Dns) -> Result<String, String> {

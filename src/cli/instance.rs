@@ -1,12 +1,9 @@
 //! `baton instance`: the commands that run in the pods of the servers that Baton creates.
 
 use std::{
-    fs,
-    future::Future,
-    io,
+    fs, io,
     net::{IpAddr, Ipv6Addr, SocketAddr},
     path::{Path, PathBuf},
-    process::ExitCode,
 };
 
 use baton_instance::{
@@ -17,20 +14,18 @@ use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 
-use super::fail;
+use super::runtime::{block_on, start_logging};
 use crate::{
     backup::{plan::Target, protocol::PartialRestore},
     core::instances::{
         protocol::{CONTROL_PORT, CheckResult, READINESS_PORT},
         settings::Config,
     },
-    telemetry::logging::{self, Format, Level},
+    telemetry::logging::Format,
 };
 
 /// Maximum size of a termination message in Kubernetes, in bytes.
 const RESULT_MAX: usize = 4096;
-/// Maximum number of threads for file operations, which pile up while a volume hangs.
-const BLOCKING_THREADS: usize = 16;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Instance {
@@ -116,8 +111,7 @@ pub(super) struct Control {
 
 impl Control {
     pub(super) fn start_logging(&self) -> io::Result<()> {
-        let level = self.log_level.parse::<Level>().map_err(io::Error::other)?;
-        logging::start(&level, Format::automatic()).map(drop).map_err(io::Error::other)
+        start_logging(&self.log_level, Format::automatic()).map(drop).map_err(io::Error::other)
     }
 }
 
@@ -203,16 +197,15 @@ pub(super) fn all_interfaces(port: u16) -> SocketAddr {
     (Ipv6Addr::UNSPECIFIED, port).into()
 }
 
-pub(super) fn run(command: Instance) -> ExitCode {
-    let outcome = match command {
+pub(super) fn run(command: Instance) -> io::Result<()> {
+    match command {
         Instance::Install { dir, clear } => {
             clear.iter().try_for_each(|it| baton_instance::clear(it)).and_then(|()| baton_instance::install(&dir))
         }
         Instance::Run(args) => manage(*args),
         Instance::Check(args) => check(args),
         Instance::Backup(args) => back_up(*args),
-    };
-    outcome.map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS)
+    }
 }
 
 fn manage(args: Run) -> io::Result<()> {
@@ -269,15 +262,6 @@ fn termination_message(mut result: CheckResult) -> io::Result<String> {
             _ => return Ok(text),
         }
     }
-}
-
-pub(super) fn block_on<T>(work: impl Future<Output = T>) -> io::Result<T> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().max_blocking_threads(BLOCKING_THREADS).enable_all().build()?;
-    let result = runtime.block_on(work);
-    // Do not wait for an export, or for a file operation on a volume that hangs.
-    runtime.shutdown_background();
-    Ok(result)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The operator's flags that configure the pods of `spec.instances`, `spec.backup` and `spec.routing.proxy`.
 
-use super::job::own_uid;
+use rustix::process::getuid;
+
 use crate::{k8s::jobs::options::OPENSHIFT_UID_MIN, operator::InstanceSettings};
 
 #[derive(Debug, clap::Args)]
@@ -41,7 +42,7 @@ impl InstancePods {
             image: image.filter(|image| !image.is_empty())?,
             pull_policy: self.instance_pull_policy.clone().filter(|policy| !policy.is_empty()),
             pull_secrets: self.instance_pull_secrets.iter().filter(|name| !name.is_empty()).cloned().collect(),
-            platform_user: own_uid().is_some_and(|uid| uid >= OPENSHIFT_UID_MIN),
+            platform_user: getuid().as_raw() >= OPENSHIFT_UID_MIN,
         })
     }
 }

@@ -3,12 +3,15 @@
 use std::{io, path::PathBuf, process::ExitCode};
 
 use clap::Subcommand;
+use rustix::process::getuid;
+use tokio::runtime::Builder;
 
 use super::{
     LeaseTier, LogFormat,
     export::{self, Export},
     fail,
-    instance::{Control, block_on},
+    instance::Control,
+    runtime::{block_on, block_on_with, exit_code, start_logging},
 };
 use crate::{
     core::failover::recovery::Phase,
@@ -22,7 +25,6 @@ use crate::{
         pod::Setup,
     },
     operator::JobSettings,
-    telemetry::logging::{self, Level},
 };
 
 /// Exit code: the Job lost its executor lease, and another executor continues the failover.
@@ -167,26 +169,18 @@ impl Pods {
             cpu: self.job_cpu,
             memory: self.job_memory,
             memory_limit: self.job_memory_limit,
-            options: Some(options.for_operator_uid(own_uid())),
+            options: Some(options.for_operator_uid(Some(getuid().as_raw()))),
         };
         Some(JobSettings { setup, tier: tier.name().to_owned() })
     }
 }
 
-/// Returns the real uid of this process, or `None` on a system without `/proc`.
-pub(super) fn own_uid() -> Option<u32> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    status.lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().next()?.parse().ok()
-}
-
 pub(super) fn run(job: Job) -> ExitCode {
     match job {
         Job::Failover(failover) => run_failover(failover),
-        Job::Export(export) => export::run(*export),
-        Job::Wait(args) => wait(args).map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS),
-        Job::Archive(args) => {
-            run_archiver(args).map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS)
-        }
+        Job::Export(export) => exit_code(export::run(*export)),
+        Job::Wait(args) => exit_code(wait(args)),
+        Job::Archive(args) => exit_code(run_archiver(args)),
     }
 }
 
@@ -203,12 +197,8 @@ fn run_archiver(Archive { spool_dir, repository_file, control }: Archive) -> io:
 }
 
 fn run_failover(failover: Failover) -> ExitCode {
-    let level = match failover.log_level.parse::<Level>() {
-        Ok(level) => level,
-        Err(error) => return fail(&error.to_string(), 2),
-    };
-    if let Err(error) = logging::start(&level, failover.log_format.into()) {
-        return fail(&error.to_string(), 1);
+    if let Err(error) = start_logging(&failover.log_level, failover.log_format.into()) {
+        return fail(&error.to_string(), 2);
     }
     let settings = Settings {
         namespace: failover.namespace,
@@ -216,19 +206,17 @@ fn run_failover(failover: Failover) -> ExitCode {
         timing: failover.lease_tier.timing(),
         pod_name: failover.pod_name,
     };
-    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build() {
-        Ok(runtime) => runtime,
+    let outcome = match block_on_with(Builder::new_multi_thread().worker_threads(2), failover::run(settings)) {
+        Ok(outcome) => outcome,
         Err(error) => return fail(&error.to_string(), 1),
     };
-    let outcome = runtime.block_on(failover::run(settings));
-    runtime.shutdown_background();
     match outcome {
         Ok(JobOutcome::Idle(reason)) => {
             tracing::info!(%reason, "this Job has no failover to execute");
             ExitCode::SUCCESS
         }
-        Ok(JobOutcome::Carried(record)) if record.phase == Phase::Succeeded => ExitCode::SUCCESS,
-        Ok(JobOutcome::Carried(record)) => fail(
+        Ok(JobOutcome::Executed(record)) if record.phase == Phase::Succeeded => ExitCode::SUCCESS,
+        Ok(JobOutcome::Executed(record)) => fail(
             &format!("MysqlFailover {} ended in phase {:?}: {}", record.record, record.phase, record.message),
             EXIT_FAILED,
         ),
@@ -262,6 +250,5 @@ mod tests {
         assert_eq!(json!(options.security_context), json!({ "runAsUser": 1_234_567 }));
         assert_eq!(json!(options.resources), json!({ "requests": {}, "limits": { "cpu": "500m" } }));
         assert_eq!(json!(options.hook_resources), json!({ "limits": { "memory": "1Gi" } }));
-        assert!(own_uid().is_some());
     }
 }

@@ -1,11 +1,13 @@
 //! The arguments of `baton proxy`.
 
-use std::{io, net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
+use std::{io, net::SocketAddr, path::PathBuf, time::Duration};
+
+use tokio::runtime::Builder;
 
 use super::{
-    fail,
     instance::{Control, all_interfaces},
     raise_open_files_limit,
+    runtime::block_on_with,
 };
 use crate::{
     controllers::proxy::{DRAIN_MAX_S, NOTICE},
@@ -36,19 +38,13 @@ pub(super) struct Proxy {
     control: Control,
 }
 
-pub(super) fn run(arguments: Proxy) -> ExitCode {
-    serve(arguments).map_or_else(|error| fail(&error.to_string(), 1), |()| ExitCode::SUCCESS)
-}
-
-fn serve(Proxy { address, read_address, readiness_address, tls, drain_seconds, control }: Proxy) -> io::Result<()> {
+pub(super) fn run(arguments: Proxy) -> io::Result<()> {
+    let Proxy { address, read_address, readiness_address, tls, drain_seconds, control } = arguments;
     control.start_logging()?;
     raise_open_files_limit();
     let (control_address, control_tls) = (control.control_address, control.manager_tls);
     let drain_time = Duration::from_secs(drain_seconds);
     let settings =
         proxy::Settings { address, tls, read_address, readiness_address, control_address, control_tls, drain_time };
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let result = runtime.block_on(proxy::run(settings));
-    runtime.shutdown_background();
-    result
+    block_on_with(&mut Builder::new_multi_thread(), proxy::run(settings))?
 }

@@ -8,7 +8,10 @@ use baton_plugin::cli::search::{Changes, Drops};
 use clap::{Args, Subcommand};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{fail, instance::block_on, print_line};
+use super::{
+    print_line,
+    runtime::{block_on, exit_code},
+};
 use crate::{
     backup::{
         Kind, Result,
@@ -137,10 +140,8 @@ pub(super) fn run(command: Command) -> ExitCode {
             Command::Delete { backup: None, yes, place } => delete_history(place, yes).await,
         }
     };
-    match block_on(Box::pin(work)).unwrap_or_else(|error| Err(error.into())) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(&error.message, 1),
-    }
+    let result = block_on(Box::pin(work)).unwrap_or_else(|error| Err(error.into()));
+    exit_code(result.map_err(|error| error.message))
 }
 
 async fn list(place: Place) -> Result<()> {

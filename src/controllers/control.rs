@@ -80,11 +80,8 @@ impl Managers {
 
     /// Returns a client for the pod of `server`, which keeps its connection open.
     pub(crate) fn client(&self, server: &ServerAddr) -> Result<ControlClient, String> {
-        baton_http::tls::install_provider();
         let ip = server.host().parse().map_err(|_| format!("{server} is not the address of a pod"))?;
-        let client = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
+        let client = http_client::direct()
             .tls_certs_only([self.ca.clone()])
             .identity(self.identity.clone())
             .resolve(protocol::TLS_NAME, SocketAddr::new(ip, protocol::CONTROL_PORT))

@@ -77,15 +77,11 @@ impl Published<PoolState> {
 }
 
 /// The client of one waiting Job.
+#[derive(derive_more::Debug)]
 pub(crate) struct WaitingJob {
     pub(crate) name: String,
+    #[debug(skip)]
     client: ControlClient,
-}
-
-impl std::fmt::Debug for WaitingJob {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.name)
-    }
 }
 
 impl PartialEq for WaitingJob {

@@ -1,5 +1,10 @@
 //! Substitutes `$(NAME)` hook variables in strings from the hook's configuration.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+/// The characters that are escaped in a URL component: all but the unreserved ones of RFC 3986.
+const ESCAPED_IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
 /// Context into which a value is inserted. It determines how the value is escaped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Escaping {
@@ -42,7 +47,7 @@ fn escape(value: &str, inside: Escaping, before: &str) -> String {
             let quoted = serde_json::Value::from(value).to_string();
             quoted.trim_start_matches('"').get(..quoted.len().saturating_sub(2)).unwrap_or_default().to_owned()
         }
-        Escaping::Url => value.bytes().map(percent_encode).collect(),
+        Escaping::Url => utf8_percent_encode(value, ESCAPED_IN_URL).to_string(),
         Escaping::Xml => xml(value, before.rfind("<![CDATA[") > before.rfind("]]>")),
     }
 }
@@ -62,11 +67,6 @@ fn xml(value: &str, in_cdata: bool) -> String {
         _ => c.to_string(),
     };
     value.chars().map(escape).collect()
-}
-
-fn percent_encode(byte: u8) -> String {
-    let plain = byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    if plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
 }
 
 #[cfg(test)]

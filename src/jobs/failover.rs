@@ -67,29 +67,29 @@ const EVENT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Configuration of one failover Job.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// Namespace of the MysqlCluster and the MysqlFailover.
-    pub namespace: String,
+    pub(crate) namespace: String,
     /// Name of the MysqlFailover record.
-    pub record: String,
+    pub(crate) record: String,
     /// Duration, renewal deadline and retry period of the executor lease.
-    pub timing: Timing,
+    pub(crate) timing: Timing,
     /// Name of the Job's own pod.
-    pub pod_name: String,
+    pub(crate) pod_name: String,
 }
 
 /// Result of a Job that exited normally.
 #[derive(Debug, Clone, PartialEq)]
-pub enum JobOutcome {
+pub(crate) enum JobOutcome {
     /// The Job executed the recovery to its end. Holds the recovery's final state.
-    Carried(Box<Recovery>),
+    Executed(Box<Recovery>),
     /// The Job had nothing to do, for the given reason.
     Idle(String),
 }
 
 /// Error that stops a failover Job.
 #[derive(Debug, thiserror::Error)]
-pub enum JobError {
+pub(crate) enum JobError {
     /// The Kubernetes client configuration is missing or invalid.
     #[error("failed to configure the Kubernetes client: {0}")]
     Kubernetes(String),
@@ -121,7 +121,7 @@ impl Leadership for LeaseExpiry {
 ///
 /// # Errors
 /// [`JobError`].
-pub async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
+pub(crate) async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
     let client = client().await?;
     let desired = read(|| Box::pin(of_record(&client, &settings.namespace, &settings.record))).await?;
     execute(&client, settings, desired, &Handoff::default()).await
@@ -230,7 +230,7 @@ async fn work(
     }
     executor_lease.log_acquired(&key, &recovery);
     let _renewal = spawn(executor_lease.keep_renewing(right, until_sender));
-    Ok(JobOutcome::Carried(Box::new(executor.execute(recovery).await?)))
+    Ok(JobOutcome::Executed(Box::new(executor.execute(recovery).await?)))
 }
 
 /// Returns the pause before the next read of the MysqlFailover, given the time waited so far in milliseconds.

@@ -37,6 +37,7 @@ use crate::{
         tasks::spawn,
     },
     core::model::id::ServerAddr,
+    http_client,
 };
 
 /// Minimum time between two reads of the certificate for clients.
@@ -148,9 +149,7 @@ struct HttpPeers {
 
 impl HttpPeers {
     fn new(port: u16) -> reqwest::Result<Self> {
-        baton_http::tls::install_provider();
-        let builder = reqwest::Client::builder().no_proxy().tls_certs_only([]).pool_max_idle_per_host(0);
-        Ok(Self { client: builder.redirect(reqwest::redirect::Policy::none()).build()?, port })
+        Ok(Self { client: http_client::direct().tls_certs_only([]).pool_max_idle_per_host(0).build()?, port })
     }
 
     async fn ask(&self, peer: &ServerAddr, id: u32) -> Option<Location> {

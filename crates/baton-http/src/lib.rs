@@ -1,8 +1,6 @@
 //! The parts that all of Baton's HTTP servers share: the socket, TLS and one HTTP/1 connection. Each server has its own
 //! rule for admitting connections.
 
-#![doc(hidden)]
-
 pub mod listener;
 pub mod tls;
 

@@ -19,22 +19,30 @@ use tokio_rustls::TlsAcceptor;
 /// The clients that a server accepts. A path is that of the CA file which verifies their certificates.
 #[derive(Debug)]
 pub enum Clients {
+    /// Any client. None is asked for a certificate.
     Anonymous,
+    /// Clients with a valid certificate, or with none.
     MayHaveCertificate(PathBuf),
+    /// Only clients with a valid certificate.
     NeedCertificate(PathBuf),
 }
 
 /// The reason why the certificate files are unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
+    /// A file cannot be read.
     #[error("failed to read {}: {}", .0.display(), .1)]
     Read(PathBuf, io::Error),
+    /// The named file has no valid certificate.
     #[error("{0} is not a valid PEM certificate file")]
     Certificate(&'static str),
+    /// The key file has no valid key.
     #[error("tls.key contains no valid PEM private key")]
     Key,
+    /// rustls rejects a certificate or the key.
     #[error(transparent)]
     Rejected(#[from] rustls::Error),
+    /// The CA cannot verify clients.
     #[error(transparent)]
     Verifier(#[from] VerifierBuilderError),
 }
@@ -48,7 +56,7 @@ struct Pems {
 }
 
 /// The certificate files of one server, and the TLS acceptor for the last usable ones.
-#[expect(missing_debug_implementations, reason = "it holds a private key")]
+#[derive(derive_more::Debug)]
 pub struct Certificates {
     /// Directory with `tls.crt` and `tls.key`.
     folder: PathBuf,
@@ -56,12 +64,15 @@ pub struct Certificates {
     /// Minimum time between two reads of the files.
     interval: Duration,
     read_at: Option<Instant>,
+    /// The last usable files, which include the private key.
+    #[debug(skip)]
     loaded: Option<(Pems, TlsAcceptor)>,
     /// The failure that was last logged.
     failure: Option<String>,
 }
 
 impl Certificates {
+    /// Creates the state for the files in `folder`, without reading them. `interval` is the minimum time between reads.
     pub fn new(folder: PathBuf, clients: Clients, interval: Duration) -> Self {
         Self { folder, clients, interval, read_at: None, loaded: None, failure: None }
     }

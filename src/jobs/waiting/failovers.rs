@@ -70,7 +70,7 @@ impl Failovers {
     async fn execute(self: Arc<Self>, cluster: String, recovery: String, handoff: Arc<Handoff>) {
         let settings = Settings { record: recovery.clone(), ..self.settings.clone() };
         match timeout(DEADLINE, Box::pin(run_announced(&self.client, settings, &cluster, &handoff))).await {
-            Ok(Ok(JobOutcome::Carried(_))) => *lock(&self.lifecycle.failover_ended_at) = Some(Instant::now()),
+            Ok(Ok(JobOutcome::Executed(_))) => *lock(&self.lifecycle.failover_ended_at) = Some(Instant::now()),
             Ok(Ok(JobOutcome::Idle(reason))) => tracing::info!(recovery, reason, "this Job has no failover to execute"),
             Ok(Err(error)) => tracing::warn!(recovery, %error, "failed to execute the failover"),
             Err(_) => tracing::warn!(recovery, "leaving the failover to the operator, because it has taken an hour"),
