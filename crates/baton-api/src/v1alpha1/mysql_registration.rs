@@ -184,9 +184,9 @@ pub struct AuditEntry {
     pub by: String,
 
     /// Details of the change, for example the owner, reason and end of a downtime.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(rename = "said", default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 256))]
-    pub said: String,
+    pub details: String,
 }
 
 impl MaintenanceWindow {

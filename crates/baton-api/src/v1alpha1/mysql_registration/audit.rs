@@ -9,16 +9,16 @@ use super::{AuditEntry, MaintenanceWindow, MysqlRegistrationSpec};
 
 /// Maximum number of audit entries. The oldest are dropped first.
 const ENTRIES_MAX: usize = 100;
-/// Maximum length of an entry's `by` and `said` fields, in characters.
+/// Maximum length of an entry's `by` and `details` fields, in characters.
 const TEXT_LEN_MAX: usize = 256;
 /// Separator between the details of an entry and its expiry time.
 const UNTIL: &str = ", until ";
 
 impl AuditEntry {
-    /// Creates an audit entry of type `what` for a change by the user `by`, with the details `said`. Long texts are
+    /// Creates an audit entry of type `what` for a change by the user `by`, with its `details`. Long texts are
     /// truncated. Without `server`, the entry applies to the whole cluster, or to all clusters in the operator-wide
     /// log.
-    pub fn new(at: Timestamp, what: &str, server: Option<&str>, by: &str, said: &str) -> Self {
+    pub fn new(at: Timestamp, what: &str, server: Option<&str>, by: &str, details: &str) -> Self {
         let cut = |text: &str| text.chars().take(TEXT_LEN_MAX).collect::<String>();
         Self {
             at: Time(at),
@@ -26,7 +26,7 @@ impl AuditEntry {
             server: server.map(str::to_owned),
             pod: None,
             by: cut(by),
-            said: cut(said),
+            details: cut(details),
         }
     }
 
@@ -130,8 +130,8 @@ impl MysqlRegistrationSpec {
         let removed = removed.map(|item| AuditEntry::new(now, item.audit_types.1, item.server, by, &item.name));
         let added = new.iter().filter(|item| !old.contains(item));
         let added = added.map(|item| {
-            let said = format!("{}{}{}", item.name, item.value, item.until);
-            AuditEntry::new(now, item.audit_types.0, item.server, by, &said)
+            let details = format!("{}{}{}", item.name, item.value, item.until);
+            AuditEntry::new(now, item.audit_types.0, item.server, by, &details)
         });
         let entries: Vec<_> = removed.chain(added).collect();
         let renews = |item: &&Item<'_>| {
@@ -140,16 +140,16 @@ impl MysqlRegistrationSpec {
         };
         // The prefix includes the `, until ` separator, so that the reason "disk" does not match an entry with the
         // reason "disk 2".
-        let said = |item: &Item<'_>| format!("{}{UNTIL}", item.value);
+        let prefix = |item: &Item<'_>| format!("{}{UNTIL}", item.value);
         let renewed = new.iter().filter(renews);
         let renewed = renewed
-            .map(|item| AuditEntry::new(now, item.audit_types.0, item.server, by, &said(item)))
+            .map(|item| AuditEntry::new(now, item.audit_types.0, item.server, by, &prefix(item)))
             .collect::<Vec<_>>();
         // Scripts renew downtimes every few minutes. Keep only the latest entry for a renewed downtime or maintenance
         // window.
         let before = |entry: &AuditEntry| {
             let same = |new: &AuditEntry| (&new.what, &new.server, &new.by) == (&entry.what, &entry.server, &entry.by);
-            renewed.iter().any(|new| same(new) && entry.said.starts_with(&new.said))
+            renewed.iter().any(|new| same(new) && entry.details.starts_with(&new.details))
         };
         after.changes.retain(|entry| !before(entry));
         AuditEntry::add(&mut after.changes, entries);
@@ -188,7 +188,7 @@ mod tests {
             Ok(())
         };
         let entries = before.changed(now(), "ann", replace).unwrap().changes;
-        let line = |entry: AuditEntry| format!("{} {} {}", entry.what, entry.server.unwrap_or_default(), entry.said);
+        let line = |entry: AuditEntry| format!("{} {} {}", entry.what, entry.server.unwrap_or_default(), entry.details);
         entries.into_iter().map(line).collect()
     }
 
@@ -259,7 +259,10 @@ mod tests {
             };
             renewed = renewed.changed(now(), "ann", renew).unwrap();
         }
-        assert_eq!((renewed.changes.len(), renewed.changes[0].said.ends_with("until 2519-01-01T00:00:00Z")), (1, true));
+        assert_eq!(
+            (renewed.changes.len(), renewed.changes[0].details.ends_with("until 2519-01-01T00:00:00Z")),
+            (1, true)
+        );
         assert_eq!(audit_lines(&before, &downtime("bob", LATER)).len(), 1, "a new owner adds only a begin entry");
         assert_eq!(audit_lines(&over, &MysqlRegistrationSpec::default()).len(), 0, "expiry adds no entry");
     }
@@ -276,9 +279,9 @@ mod tests {
             };
             registered = registered.changed(now(), "ann", register).unwrap();
         }
-        let said: Vec<_> = registered.changes.iter().map(|entry| &*entry.said).collect();
+        let details: Vec<_> = registered.changes.iter().map(|entry| &*entry.details).collect();
         let line = |reason: &str, year: u16| format!("owner: ada, reason: {reason}, until {year}-01-01T00:00:00Z");
-        assert_eq!(said, [line("disk 2", 2500), line("disk", 2502)]);
+        assert_eq!(details, [line("disk 2", 2500), line("disk", 2502)]);
     }
 
     #[test]
@@ -292,7 +295,7 @@ mod tests {
             registered = registered.changed(now(), &"a".repeat(1000), name).unwrap();
         }
         let (first, last) = (&registered.changes[0], &registered.changes[ENTRIES_MAX - 1]);
-        assert_eq!((registered.changes.len(), &*first.said, &*last.said), (ENTRIES_MAX, "web-150", "web-249"));
+        assert_eq!((registered.changes.len(), &*first.details, &*last.details), (ENTRIES_MAX, "web-150", "web-249"));
         assert_eq!(last.by.len(), TEXT_LEN_MAX);
         let refused = registered.changed(now(), "ann", |_| Err("no".to_owned()));
         assert_eq!(refused, Err("no".to_owned()));
