@@ -133,14 +133,9 @@ pub(crate) fn template(setup: &Setup, work: &Work) -> PodTemplateSpec {
     template
 }
 
-/// Checks whether RBAC has denied a request, as opposed to a quota or an admission policy.
-pub(crate) fn lacks_permission(error: &CallError) -> bool {
-    error.is_forbidden() && error.to_string().contains("\" in API group \"")
-}
-
 /// Describes a failed request about a Job, with the fix for a missing permission.
 pub(crate) fn explain(error: &CallError) -> String {
-    let fix = if lacks_permission(error) { "; add this namespace to the chart value jobs.namespaces" } else { "" };
+    let fix = if error.is_denied_by_rbac() { "; add this namespace to the chart value jobs.namespaces" } else { "" };
     format!("{error}{fix}")
 }
 
@@ -173,16 +168,11 @@ pub fn job(setup: &Setup, task: &Task<'_>) -> Job {
 }
 
 /// Creates Jobs.
-#[derive(Clone)]
+#[derive(derive_more::Debug, Clone)]
 pub struct Jobs {
+    #[debug(skip)]
     client: Client,
     setup: Setup,
-}
-
-impl std::fmt::Debug for Jobs {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Jobs").field("setup", &self.setup).finish_non_exhaustive()
-    }
 }
 
 impl Jobs {

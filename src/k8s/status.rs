@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{
     cache::{Lean, Trimmed},
     conditions,
-    deadline::{CALL, CAS_ATTEMPTS_MAX, CallError, call, within},
+    deadline::{Attempt, CALL, CAS_ATTEMPTS_MAX, CallError, call, retry_on_conflict, within},
     stored_cluster::StoredCluster,
 };
 use crate::{
@@ -120,24 +120,32 @@ pub(crate) async fn update<K: HasStatus, E>(
 /// Does the same as [`update`] for an object that the caller has just read.
 pub(crate) async fn update_from<K: HasStatus, E>(
     api: &Api<K>,
-    mut object: K,
+    object: K,
     budget: Duration,
     change: impl Fn(&K) -> Result<Option<K::Status>, E>,
 ) -> Result<Updated<K>, UpdateError<E>> {
-    let (name, mut attempt) = (object.name_any(), 1);
-    loop {
-        let wanted = change(&object).map_err(UpdateError::Declined)?;
-        let Some(status) = wanted.filter(|status| object.stored_status() != Some(status)) else {
-            return Ok(Updated { object, written: false });
-        };
-        object.set_status(status);
-        match replace(api, &object, budget, K::WRITE).await {
-            Ok(object) => return Ok(Updated { object, written: true }),
-            Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => attempt += 1,
-            Err(error) => return Err(UpdateError::Write(error)),
+    let name = object.name_any();
+    let mut first = Some(object);
+    let attempt = |_: Option<CallError>| {
+        let (first, name, change) = (first.take(), name.as_str(), &change);
+        async move {
+            let mut object = match first {
+                Some(object) => object,
+                None => within(budget, K::READ, api.get(name)).await.map_err(UpdateError::<E>::Read)?,
+            };
+            let wanted = change(&object).map_err(UpdateError::Declined)?;
+            let Some(status) = wanted.filter(|status| object.stored_status() != Some(status)) else {
+                return Ok(Attempt::Done(Updated { object, written: false }));
+            };
+            object.set_status(status);
+            match replace(api, &object, budget, K::WRITE).await {
+                Ok(object) => Ok(Attempt::Done(Updated { object, written: true })),
+                Err(error) if error.is_conflict() => Ok(Attempt::Conflict(error)),
+                Err(error) => Err(UpdateError::<E>::Write(error)),
+            }
         }
-        object = within(budget, K::READ, api.get(&name)).await.map_err(UpdateError::Read)?;
-    }
+    };
+    retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await?.map_err(UpdateError::Write)
 }
 
 /// Writes a status that was computed from a cached object, unless the object has it already. It does not retry after a
@@ -180,9 +188,14 @@ pub(crate) async fn report_unreadable<K: Resource<DynamicType = ()>>(
     client: &Client,
     invalid: &InvalidObject,
 ) -> kube::Result<()> {
+    let url = Request::new(K::url_path(&(), invalid.metadata.namespace.as_deref()));
+    report_unreadable_at(client, url, invalid).await
+}
+
+/// The body of [`report_unreadable`], which is compiled once for all kinds.
+async fn report_unreadable_at(client: &Client, url: Request, invalid: &InvalidObject) -> kube::Result<()> {
     let InvalidObject { metadata, error } = invalid;
     let name = metadata.name.as_deref().unwrap_or_default();
-    let url = Request::new(K::url_path(&(), metadata.namespace.as_deref()));
     let send =
         async |request: Result<_, _>| client.request::<Lean<Value>>(request.map_err(kube::Error::BuildRequest)?).await;
     let stored = send(url.get(name, &GetParams::default())).await?.0;

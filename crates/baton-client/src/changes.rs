@@ -16,7 +16,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::deadline::{CAS_ATTEMPTS_MAX, CallError, call};
+use super::deadline::{Attempt, CAS_ATTEMPTS_MAX, CallError, call, retry_on_conflict};
 
 /// Field manager for changes made on behalf of users of the web page.
 const MANAGER: &str = "baton-web-page";
@@ -94,15 +94,15 @@ pub async fn change(
 ) -> Result<(), CallError> {
     let api: Api<MysqlCluster> = Api::namespaced(client.clone(), namespace);
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-    let mut attempt = 1;
-    loop {
+    retry_on_conflict(CAS_ATTEMPTS_MAX, |_| async {
         let before = call("read the MysqlCluster", api.get(name)).await?;
         let patch = Patch::Merge(spec(&before, field, &value(&before), pause));
         match call("update the MysqlCluster", api.patch(name, &params, &patch)).await {
-            Err(error) if error.is_conflict() && attempt < CAS_ATTEMPTS_MAX => attempt += 1,
-            done => return done.map(drop),
+            Err(error) if error.is_conflict() => Ok(Attempt::Conflict(error)),
+            written => written.map(|_| Attempt::Done(())),
         }
-    }
+    })
+    .await?
 }
 
 /// Acknowledges a recovery on behalf of `user` by annotating its `MysqlFailover`.

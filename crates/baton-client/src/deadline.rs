@@ -1,4 +1,4 @@
-//! Deadlines for calls to the API server.
+//! Deadlines and retries for calls to the API server.
 //!
 //! By default, the client library waits indefinitely for a response and silently retries calls, including POST, for
 //! minutes. A failover cannot wait that long. [`configure`] turns the retries off, and [`within`] limits the wait.
@@ -7,7 +7,6 @@
 //! object again to find out. No safety rule depends on these deadlines, so they grow while the API server is slow.
 
 use std::{
-    error::Error,
     future::Future,
     sync::{Mutex, OnceLock, PoisonError},
     time::Duration,
@@ -99,8 +98,8 @@ fn describe(error: &kube::Error) -> String {
         }
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
         kube::Error::Service(_) => {
-            let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
-            format!("the connection to the API server failed: {}", causes.last().unwrap_or(error))
+            let cause = anyhow::Chain::new(error).next_back().unwrap_or(error);
+            format!("the connection to the API server failed: {cause}")
         }
         other => other.to_string(),
     }
@@ -133,6 +132,18 @@ impl CallError {
     /// Checks whether the API server denied permission (403).
     pub fn is_forbidden(&self) -> bool {
         self.status().is_some_and(kube::core::Status::is_forbidden)
+    }
+
+    /// Checks whether RBAC has denied the request, as opposed to a quota or an admission policy. Only the API server's
+    /// message distinguishes them.
+    pub fn is_denied_by_rbac(&self) -> bool {
+        self.status().is_some_and(|status| status.is_forbidden() && status.message.contains("\" in API group \""))
+    }
+
+    /// Checks whether the API server does not serve this kind, for example because its CRD is missing. It then responds
+    /// with plain text.
+    pub fn is_unknown_kind(&self) -> bool {
+        self.status().is_some_and(|status| status.message.contains("404 page not found"))
     }
 
     /// Checks whether the API server rejected the request with a 4xx status other than 429. The request then had no
@@ -178,6 +189,39 @@ pub async fn call<T>(what: &'static str, call: impl Future<Output = kube::Result
     within(CALL, what, call).await
 }
 
+/// The outcome of one attempt of a compare-and-swap.
+#[derive(Debug)]
+pub enum Attempt<T, C> {
+    /// The write succeeded, or was not needed.
+    Done(T),
+    /// Another writer changed the object first. Holds what the next attempt or the caller needs, such as the newer object
+    /// or the error.
+    Conflict(C),
+}
+
+/// Calls `attempt` again after each conflict, without a pause, at most `attempts` times in all. `attempt` receives the
+/// previous conflict. The inner result is the last conflict if all attempts are used up.
+///
+/// # Errors
+/// The first error of `attempt`.
+pub async fn retry_on_conflict<T, C, E, F>(
+    attempts: u32,
+    mut attempt: impl FnMut(Option<C>) -> F,
+) -> Result<Result<T, C>, E>
+where
+    F: Future<Output = Result<Attempt<T, C>, E>>,
+{
+    let (mut previous, mut count) = (None, 1);
+    loop {
+        match Box::pin(attempt(previous)).await? {
+            Attempt::Done(value) => return Ok(Ok(value)),
+            Attempt::Conflict(conflict) if count >= attempts => return Ok(Err(conflict)),
+            Attempt::Conflict(conflict) => previous = Some(conflict),
+        }
+        count += 1;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use k8s_openapi::api::core::v1::ConfigMap;
@@ -214,6 +258,18 @@ mod tests {
         let error = call("write the status", api.get("a")).await.unwrap_err();
         assert!(error.is_conflict());
         assert_eq!(error.to_string(), "failed to write the status: another writer changed the object at the same time");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn conflicts_are_retried_without_a_pause_until_the_attempts_are_used_up() {
+        let attempt = |previous: Option<u32>| async move {
+            let count = previous.unwrap_or(0) + 1;
+            Ok::<_, ()>(if count < 3 { Attempt::Conflict(count) } else { Attempt::Done(count) })
+        };
+        let started = Instant::now();
+        assert_eq!(retry_on_conflict(3, attempt).await, Ok(Ok(3)));
+        assert_eq!(retry_on_conflict(2, attempt).await, Ok(Err(2)));
+        assert_eq!(started.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test]

@@ -11,11 +11,12 @@ use kube::{Api, Client, api::PostParams};
 
 use super::{
     apply::owned_by,
-    deadline::{CallError, call},
+    deadline::{Attempt, CallError, call, retry_on_conflict},
     render::pods::PodNames,
 };
 
-/// Maximum number of compare-and-swap attempts when other writers cause conflicts.
+/// Maximum number of compare-and-swap attempts. It is higher than for other objects, because all callers of the HTTP API
+/// write to one registration.
 const CAS_ATTEMPTS_MAX: u32 = 10;
 
 /// Reads a cluster's registration, including its expired entries. Returns an empty one if it does not exist or reading
@@ -48,7 +49,7 @@ pub async fn register(
 ) -> Result<MysqlRegistrationSpec, String> {
     let api: Api<MysqlRegistration> = Api::namespaced(client.clone(), &cluster.namespace);
     let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-    for _ in 0..CAS_ATTEMPTS_MAX {
+    let attempt = |_| async {
         let read = call("read the MysqlRegistration", api.get_opt(&cluster.name)).await;
         let found = read.map_err(|error| error.to_string())?;
         let before = found.as_ref().map(|found| found.spec.clone()).unwrap_or_default();
@@ -57,7 +58,7 @@ pub async fn register(
             entry.pod = entry.server.as_deref().and_then(|server| pods.name(server)).map(str::to_owned);
         }
         if spec == before {
-            return Ok(spec);
+            return Ok(Attempt::Done(spec));
         }
         let is_there = found.is_some();
         let mut object = found.unwrap_or_else(|| {
@@ -72,12 +73,13 @@ pub async fn register(
             call("create the MysqlRegistration", api.create(&params, &object)).await
         };
         match written {
-            Ok(object) => return Ok(object.spec),
-            Err(error) if error.is_conflict() || error.is_already_exists() => {}
-            Err(error) => return Err(error.to_string()),
+            Ok(object) => Ok(Attempt::Done(object.spec)),
+            Err(error) if error.is_conflict() || error.is_already_exists() => Ok(Attempt::Conflict(())),
+            Err(error) => Err(error.to_string()),
         }
-    }
-    Err(format!("repeated write conflicts on MysqlRegistration {cluster}; try again"))
+    };
+    let written = retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await?;
+    written.map_err(|()| format!("repeated write conflicts on MysqlRegistration {cluster}; try again"))
 }
 
 /// Adds an audit entry to a cluster's registration for a change that was made to another object, such as a pause.

@@ -120,8 +120,7 @@ fn exit_code(outcome: Result<CommandOutcome, PluginError>) -> ExitCode {
         Ok(ended) => ExitCode::from(ended.code()),
         // The reader closed the pipe, as `head` does. That is not an error.
         Err(PluginError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        // A missing object has its own error. This is the API server's answer for a kind that it does not have.
-        Err(PluginError::Call(error)) if error.to_string().contains("404 page not found") => {
+        Err(PluginError::Call(error)) if error.is_unknown_kind() => {
             fail(&format!("{error}; Baton's CRDs are missing, so check the context, or install Baton"), 1)
         }
         Err(error) => fail(&error.to_string(), error.code()),

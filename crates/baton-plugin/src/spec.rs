@@ -2,7 +2,11 @@
 //! change.
 
 use baton_api::v1alpha1::MysqlCluster;
-use baton_client::{changes, render::gitops};
+use baton_client::{
+    changes,
+    deadline::{Attempt, CAS_ATTEMPTS_MAX, retry_on_conflict},
+    render::gitops,
+};
 use kube::{ResourceExt, api::Patch};
 use serde_json::Value;
 
@@ -12,9 +16,6 @@ use super::{
     output,
     session::{PATCH, api_call},
 };
-
-/// Maximum number of patch attempts. An attempt is repeated only after a conflict with a concurrent write.
-const ATTEMPTS_MAX: u32 = 5;
 
 /// A change to one spec field, and how to report it.
 pub(super) struct Change<'a> {
@@ -39,17 +40,18 @@ pub(super) async fn change(
     value: impl Fn(&MysqlCluster) -> Result<Value, PluginError>,
 ) -> Result<CommandOutcome, PluginError> {
     let api = session.access.untyped::<MysqlCluster>();
-    let mut attempt = 1;
-    let (before, after) = loop {
-        let before: MysqlCluster = session.access.exact().get(change.cluster).await?;
+    let reader = session.access.exact();
+    let attempt = |_| async {
+        let before: MysqlCluster = reader.get(change.cluster).await?;
         let patch = changes::spec(&before, change.field, &value(&before)?, change.pause.as_deref());
         let patch = Patch::Merge(patch);
-        match Box::pin(api_call("update the MysqlCluster", api.patch(change.cluster, &PATCH, &patch))).await {
-            Ok(after) => break (before, after),
-            Err(error) if error.is_conflict() && attempt < ATTEMPTS_MAX => attempt += 1,
-            Err(error) => return Err(error.into()),
+        match api_call("update the MysqlCluster", api.patch(change.cluster, &PATCH, &patch)).await {
+            Ok(after) => Ok(Attempt::Done((before, after))),
+            Err(error) if error.is_conflict() => Ok(Attempt::Conflict(error)),
+            Err(error) => Err(PluginError::from(error)),
         }
     };
+    let (before, after) = retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await??;
     let to_stderr = !change.output.is_text();
     print_progress(session, to_stderr, change.done)?;
     if let Some(hint) = gitops::hint(&before, change.field) {

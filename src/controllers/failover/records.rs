@@ -39,7 +39,7 @@ use crate::{
     k8s::{
         cache,
         conditions::{self, DesiredCondition},
-        deadline::{CAS_ATTEMPTS_MAX, CallError, within},
+        deadline::{Attempt, CAS_ATTEMPTS_MAX, CallError, retry_on_conflict, within},
         status::{UpdateError, replace},
         stored_cluster::{self, StoredCluster},
     },
@@ -215,39 +215,47 @@ impl Records {
     /// Writes a `MysqlFailover`'s status by compare-and-swap, if `access` entitles this process to do so.
     async fn write(
         &self,
-        mut record: MysqlFailover,
+        record: MysqlFailover,
         recovery: &Recovery,
         access: WriteAccess<'_>,
     ) -> Result<(), JournalError> {
+        let attempt =
+            |newer: Option<MysqlFailover>| self.try_write(newer.unwrap_or_else(|| record.clone()), recovery, access);
+        let (newest, result) = match retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await? {
+            Ok(newest) => (newest, Ok(())),
+            Err(newest) => (newest, Err(contended("MysqlFailover", &record.name_any()))),
+        };
+        *self.newest.lock().await = Some(newest);
+        result
+    }
+
+    /// Makes one attempt of [`Self::write`]. Both outcomes hold the newest version of the record.
+    async fn try_write(
+        &self,
+        mut record: MysqlFailover,
+        recovery: &Recovery,
+        access: WriteAccess<'_>,
+    ) -> Result<Attempt<MysqlFailover, MysqlFailover>, JournalError> {
         let name = record.name_any();
-        for _ in 0..CAS_ATTEMPTS_MAX {
-            match record_swap(&record, recovery, access, self.lease_s)? {
-                Swap::Done => break,
-                Swap::Write(status) => record.status = Some(self.pods.added_to(status)),
-            }
-            match replace(&self.records, &record, self.budget, "write the MysqlFailover status").await {
-                Ok(written) => {
-                    *self.newest.lock().await = Some(written);
-                    return Ok(());
-                }
-                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(record_error(&name, &error)),
-                Err(error) => {
-                    record = self.record(&name).await.map_err(|read| match read {
-                        JournalError::Unavailable(_) => unavailable(&error),
-                        read => read,
-                    })?;
-                    if matches!(record_swap(&record, recovery, access, self.lease_s)?, Swap::Done) {
-                        break;
-                    }
-                    if !error.is_conflict() || matches!(access, WriteAccess::TakeOverVersion(_)) {
-                        return Err(unavailable(&error));
-                    }
-                }
-            }
+        match record_swap(&record, recovery, access, self.lease_s)? {
+            Swap::Done => return Ok(Attempt::Done(record)),
+            Swap::Write(status) => record.status = Some(self.pods.added_to(status)),
         }
-        let done = matches!(record_swap(&record, recovery, access, self.lease_s)?, Swap::Done);
-        *self.newest.lock().await = Some(record);
-        if done { Ok(()) } else { Err(contended("MysqlFailover", &name)) }
+        let error = match replace(&self.records, &record, self.budget, "write the MysqlFailover status").await {
+            Ok(written) => return Ok(Attempt::Done(written)),
+            Err(error) if error.is_refusal() && !error.is_conflict() => return Err(record_error(&name, &error)),
+            Err(error) => error,
+        };
+        let record = self.record(&name).await.map_err(|read| match read {
+            JournalError::Unavailable(_) => unavailable(&error),
+            read => read,
+        })?;
+        let may_retry = error.is_conflict() && !matches!(access, WriteAccess::TakeOverVersion(_));
+        match record_swap(&record, recovery, access, self.lease_s)? {
+            Swap::Done => Ok(Attempt::Done(record)),
+            Swap::Write(_) if may_retry => Ok(Attempt::Conflict(record)),
+            Swap::Write(_) => Err(unavailable(&error)),
+        }
     }
 
     /// Applies `change` to the latest cluster status and writes it by compare-and-swap. `change` returns `false` if no
@@ -257,56 +265,56 @@ impl Records {
         what: &'static str,
         change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
     ) -> Result<(), JournalError> {
-        let mut cluster = self.cluster().await?;
-        for _ in 0..CAS_ATTEMPTS_MAX {
+        let change = &change;
+        let attempt = |newer: Option<StoredCluster>| async move {
+            let mut cluster = match newer {
+                Some(cluster) => cluster,
+                None => self.cluster().await?,
+            };
             let mut status = cluster.status.clone().unwrap_or_default();
             if !change(&cluster, &mut status)? {
-                return Ok(());
+                return Ok(Attempt::Done(()));
             }
             let semi_sync = status.semi_sync.clone();
             cluster.status = Some(status);
             match replace(&self.clusters, &cluster, self.budget, what).await {
                 Ok(stored) if stored.status.as_ref().is_some_and(|stored| stored.semi_sync != semi_sync) => {
                     let cause = "the API server dropped fields of status.semiSync; upgrade Baton's CRDs";
-                    return Err(JournalError::Unavailable(cause.to_owned()));
+                    Err(JournalError::Unavailable(cause.to_owned()))
                 }
-                Ok(_) => return Ok(()),
-                Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
+                Ok(_) => Ok(Attempt::Done(())),
+                Err(error) if error.is_refusal() && !error.is_conflict() => Err(unavailable(&error)),
                 // The write may have taken effect despite the error, so read the status again.
-                Err(error) => cluster = self.cluster().await.map_err(|_| unavailable(&error))?,
+                Err(error) => self.cluster().await.map(Attempt::Conflict).map_err(|_| unavailable(&error)),
             }
-        }
-        Err(contended("MysqlCluster", &self.key.name))
+        };
+        retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await?.map_err(|_| contended("MysqlCluster", &self.key.name))
     }
 
     /// Raises the cluster's epoch by compare-and-swap. The recovery of an intermediate primary does not raise it, and
     /// only checks that it is unchanged.
-    async fn raise_epoch(
-        &self,
-        mut cluster: StoredCluster,
-        name: &str,
-        recovery: &Recovery,
-    ) -> Result<(), JournalError> {
-        for _ in 0..CAS_ATTEMPTS_MAX {
+    async fn raise_epoch(&self, cluster: StoredCluster, name: &str, recovery: &Recovery) -> Result<(), JournalError> {
+        let cluster = &cluster;
+        let attempt = |newer: Option<StoredCluster>| async move {
+            let mut cluster = newer.unwrap_or_else(|| cluster.clone());
             match epoch_swap(&cluster, name, recovery)? {
-                Swap::Done => return Ok(()),
+                Swap::Done => return Ok(Attempt::Done(())),
                 Swap::Write(status) => cluster.status = Some(status),
             }
-            match replace(&self.clusters, &cluster, self.budget, "raise status.epoch of the MysqlCluster").await {
-                Ok(_) => return Ok(()),
+            let what = "raise status.epoch of the MysqlCluster";
+            let error = match replace(&self.clusters, &cluster, self.budget, what).await {
+                Ok(_) => return Ok(Attempt::Done(())),
                 Err(error) if error.is_refusal() && !error.is_conflict() => return Err(unavailable(&error)),
-                Err(error) => {
-                    cluster = self.cluster().await.map_err(|_| unavailable(&error))?;
-                    let done = matches!(epoch_swap(&cluster, name, recovery)?, Swap::Done);
-                    match (done, error.is_conflict()) {
-                        (true, _) => return Ok(()),
-                        (false, true) => {}
-                        (false, false) => return Err(unavailable(&error)),
-                    }
-                }
+                Err(error) => error,
+            };
+            let cluster = self.cluster().await.map_err(|_| unavailable(&error))?;
+            match epoch_swap(&cluster, name, recovery)? {
+                Swap::Done => Ok(Attempt::Done(())),
+                Swap::Write(_) if error.is_conflict() => Ok(Attempt::Conflict(cluster)),
+                Swap::Write(_) => Err(unavailable(&error)),
             }
-        }
-        Err(contended("MysqlCluster", &self.key.name))
+        };
+        retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await?.map_err(|_| contended("MysqlCluster", &self.key.name))
     }
 }
 

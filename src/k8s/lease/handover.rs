@@ -4,7 +4,7 @@
 use kube::{ResourceExt, api::PostParams};
 
 use super::{Leader, pod, wire};
-use crate::k8s::deadline::{CAS_ATTEMPTS_MAX, call};
+use crate::k8s::deadline::{Attempt, CAS_ATTEMPTS_MAX, call, retry_on_conflict};
 
 impl Leader {
     /// Asks the current leader to release the Lease, preferably to a pod whose name contains `to`. Does nothing if the
@@ -13,7 +13,7 @@ impl Leader {
     /// # Errors
     /// A message for the user if there is no leader or the request could not be written.
     pub async fn hand_over(&self, to: &str) -> Result<(), String> {
-        for _ in 0..CAS_ATTEMPTS_MAX {
+        let attempt = |_| async {
             let read = call("read the Lease", self.api.get(&self.name)).await;
             let mut lease = read.map_err(|error| error.to_string())?;
             let record = wire::record(&lease);
@@ -21,16 +21,18 @@ impl Leader {
                 record.as_ref().and_then(|record| record.holder()).ok_or("no operator replica is the leader")?;
             let known = wire::handover_request(&lease).is_some_and(|(from, _)| from == holder);
             if known || !to.is_empty() && pod(holder).contains(to) {
-                return Ok(());
+                return Ok(Attempt::Done(()));
             }
             let handover_request = format!("{holder} {to}");
             lease.annotations_mut().insert(wire::HANDOVER_ANNOTATION.to_owned(), handover_request);
             lease.metadata.managed_fields = None;
             match call("write the Lease", self.api.replace(&self.name, &PostParams::default(), &lease)).await {
-                Err(error) if error.is_conflict() => {}
-                written => return written.map(drop).map_err(|error| error.to_string()),
+                Ok(_) => Ok(Attempt::Done(())),
+                Err(error) if error.is_conflict() => Ok(Attempt::Conflict(())),
+                Err(error) => Err(error.to_string()),
             }
-        }
-        Err("repeated write conflicts on the leader election Lease; try again".to_owned())
+        };
+        let written = retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await?;
+        written.map_err(|()| "repeated write conflicts on the leader election Lease; try again".to_owned())
     }
 }
