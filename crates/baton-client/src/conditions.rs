@@ -41,8 +41,7 @@ pub fn once(phase: &impl std::fmt::Debug, succeeded: Option<bool>, message: &str
 
 /// Truncates `text` to at most `len` bytes, at a character boundary.
 pub fn cut(text: &str, len: usize) -> &str {
-    let end = (0..=len.min(text.len())).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
-    text.get(..end).unwrap_or_default()
+    &text[..text.floor_char_boundary(len)]
 }
 
 /// Renders the conditions `wanted` in the given order. A condition whose status is unchanged keeps its transition time

@@ -1,7 +1,7 @@
 //! Creates a `MysqlOperation`, `MysqlSwitchover` or `MysqlFailover` on behalf of a caller of the HTTP API, and waits
 //! for its result.
 
-use std::{fmt::Debug, time::Duration};
+use std::time::Duration;
 
 use baton_api::v1alpha1::{
     MysqlCluster, MysqlFailover, MysqlFailoverSpec, MysqlOperation, MysqlOperationSpec, MysqlSwitchover,
@@ -12,10 +12,11 @@ use baton_core::model::id::ClusterKey;
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{DeleteParams, PostParams},
-    core::{NamespaceResourceScope, ObjectMeta},
+    core::{ApiResource, DynamicObject, ObjectMeta},
     runtime::wait::await_condition,
 };
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::{apply::owned_by, deadline::call};
@@ -36,12 +37,10 @@ pub async fn operation(client: &Client, namespace: &str, spec: MysqlOperationSpe
 /// Runs an operation, and returns the number of steps that it took.
 pub async fn operation_steps(client: &Client, namespace: &str, spec: MysqlOperationSpec) -> Result<usize, String> {
     let prefix = spec.cluster_name.clone();
-    let phase = |object: &MysqlOperation| object.status.as_ref()?.phase;
-    let is_finished =
-        move |object: &MysqlOperation| phase(object).is_some_and(|phase| phase != OperationPhase::Running);
+    let is_finished = |it: &DynamicObject| phase::<OperationPhase>(it).is_some_and(|it| it != OperationPhase::Running);
     let finished = create_and_wait(client, namespace, &prefix, MysqlOperation::new("", spec), is_finished).await?;
-    let succeeded = phase(&finished) == Some(OperationPhase::Succeeded);
     let status = finished.status.unwrap_or_default();
+    let succeeded = status.phase == Some(OperationPhase::Succeeded);
     if succeeded { Ok(status.steps.len()) } else { Err(failure_message(status.message)) }
 }
 
@@ -51,11 +50,9 @@ pub async fn operation_steps(client: &Client, namespace: &str, spec: MysqlOperat
 /// A message for the user if the switchover did not succeed, or if its result is unknown.
 pub async fn switchover(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) -> Result<MysqlFailover, String> {
     let prefix = spec.cluster_name.clone();
-    let phase = |object: &MysqlSwitchover| object.status.as_ref()?.phase;
-    let is_finished = move |object: &MysqlSwitchover| phase(object).is_some_and(SwitchoverPhase::finished);
-    let finished = create_and_wait(client, namespace, &prefix, MysqlSwitchover::new("", spec), is_finished).await?;
-    let succeeded = phase(&finished) == Some(SwitchoverPhase::Succeeded);
+    let finished = create_and_wait(client, namespace, &prefix, MysqlSwitchover::new("", spec), has_ended).await?;
     let status = finished.status.unwrap_or_default();
+    let succeeded = status.phase == Some(SwitchoverPhase::Succeeded);
     let record = status.record.filter(|_| succeeded).ok_or_else(|| failure_message(status.message))?;
     let api: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
     call("read the MysqlFailover", api.get(&record)).await.map_err(|error| error.to_string())
@@ -68,10 +65,7 @@ pub async fn switchover(client: &Client, namespace: &str, spec: MysqlSwitchoverS
 /// A message for the user if the dry run produced no result.
 pub async fn check(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) -> Result<MysqlSwitchover, String> {
     let prefix = spec.cluster_name.clone();
-    let is_finished = |object: &MysqlSwitchover| {
-        object.status.as_ref().and_then(|status| status.phase).is_some_and(SwitchoverPhase::finished)
-    };
-    let finished = create_and_wait(client, namespace, &prefix, MysqlSwitchover::new("", spec), is_finished).await?;
+    let finished = create_and_wait(client, namespace, &prefix, MysqlSwitchover::new("", spec), has_ended).await?;
     let api: Api<MysqlSwitchover> = Api::namespaced(client.clone(), namespace);
     if let Err(error) =
         call("delete the dry-run MysqlSwitchover", api.delete(&finished.name_any(), &DeleteParams::default())).await
@@ -87,11 +81,9 @@ pub async fn check(client: &Client, namespace: &str, spec: MysqlSwitchoverSpec) 
 /// A message for the user if no server was promoted, or if the result is unknown.
 pub async fn failover(client: &Client, namespace: &str, spec: MysqlFailoverSpec) -> Result<MysqlFailover, String> {
     let prefix = spec.cluster_name.clone();
-    let phase = |object: &MysqlFailover| object.status.as_ref()?.phase;
-    let is_finished =
-        move |object: &MysqlFailover| phase(object).is_some_and(|phase| phase.finished() || phase.promoted());
+    let is_finished = |it: &DynamicObject| phase::<FailoverPhase>(it).is_some_and(|it| it.finished() || it.promoted());
     let finished = create_and_wait(client, namespace, &prefix, MysqlFailover::new("", spec), is_finished).await?;
-    let succeeded = phase(&finished).is_some_and(FailoverPhase::promoted);
+    let succeeded = finished.status.as_ref().and_then(|status| status.phase).is_some_and(FailoverPhase::promoted);
     if succeeded { Ok(finished) } else { Err(failure_message(finished.status.and_then(|status| status.message))) }
 }
 
@@ -110,24 +102,40 @@ fn failure_message(message: Option<String>) -> String {
     message.unwrap_or_else(|| "the request did not succeed, and its status gives no reason".to_owned())
 }
 
+fn phase<P: DeserializeOwned>(object: &DynamicObject) -> Option<P> {
+    P::deserialize(&object.data["status"]["phase"]).ok()
+}
+
+fn has_ended(switchover: &DynamicObject) -> bool {
+    phase::<SwitchoverPhase>(switchover).is_some_and(SwitchoverPhase::finished)
+}
+
 /// Creates `object` with a generated name and watches it until `is_finished` returns true. `prefix` is the name of its cluster.
-async fn create_and_wait<K>(
+async fn create_and_wait<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned>(
     client: &Client,
     namespace: &str,
     prefix: &str,
-    mut object: K,
-    is_finished: impl Fn(&K) -> bool,
-) -> Result<K, String>
-where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-        + Clone
-        + Debug
-        + DeserializeOwned
-        + Serialize
-        + Send
-        + 'static,
-{
-    let api: Api<K> = Api::namespaced(client.clone(), namespace);
+    object: K,
+    is_finished: fn(&DynamicObject) -> bool,
+) -> Result<K, String> {
+    let resource = ApiResource::erase::<K>(&());
+    let unreadable = |error: serde_json::Error| format!("failed to parse the {}: {error}", resource.kind);
+    let object: DynamicObject = serde_json::from_value(json!(object)).map_err(unreadable)?;
+    let finished = Box::pin(create_and_wait_untyped(client, namespace, prefix, &resource, object, is_finished)).await?;
+    // Parsing text reuses the deserializer of all other requests, whereas parsing a `Value` would add one for each kind.
+    serde_json::from_str(&json!(finished).to_string()).map_err(unreadable)
+}
+
+/// The body of [`create_and_wait`], which is compiled once for all kinds.
+async fn create_and_wait_untyped(
+    client: &Client,
+    namespace: &str,
+    prefix: &str,
+    resource: &ApiResource,
+    mut object: DynamicObject,
+    is_finished: fn(&DynamicObject) -> bool,
+) -> Result<DynamicObject, String> {
+    let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, resource);
     (object.meta_mut().name, object.meta_mut().generate_name) = (None, Some(format!("{prefix}-api-")));
     // If the cluster cannot be read, the request is still created, and the operator answers it.
     let clusters: Api<MysqlCluster> = Api::namespaced(client.clone(), namespace);
@@ -135,10 +143,10 @@ where
         object = with_owner(object, &cluster.metadata);
     }
     let created = call("create the resource for the request", api.create(&PostParams::default(), &object)).await;
-    let (kind, name) = (K::kind(&()), created.map_err(|error| error.to_string())?.name_any());
+    let (kind, name) = (&resource.kind, created.map_err(|error| error.to_string())?.name_any());
     let finished = async {
         loop {
-            match await_condition(api.clone(), &name, |object: Option<&K>| object.is_none_or(&is_finished)).await {
+            match await_condition(api.clone(), &name, |it: Option<&DynamicObject>| it.is_none_or(is_finished)).await {
                 Ok(found) => {
                     return found.ok_or_else(|| format!("{kind} {namespace}/{name} was deleted before it finished"));
                 }
@@ -147,7 +155,7 @@ where
         }
     };
     let seconds = WAIT_LIMIT.as_secs();
-    let command = format!("kubectl -n {namespace} describe {} {name}", K::plural(&()));
+    let command = format!("kubectl -n {namespace} describe {} {name}", resource.plural);
     let timed_out = || Err(format!("{kind} {name} has not finished within {seconds} s; check it with `{command}`"));
     timeout(WAIT_LIMIT, finished).await.unwrap_or_else(|_| timed_out())
 }

@@ -2,13 +2,10 @@
 
 use baton_api::v1alpha1::{
     Expected, MysqlCluster, MysqlFailover, MysqlFailoverSpec,
-    mysql_failover::{
-        FORCED, FailoverCause, LostRole,
-        status::{FailoverPhase, StepStatus},
-    },
+    mysql_failover::{FORCED, FailoverCause, LostRole, status::FailoverPhase},
 };
 use baton_client::{
-    render::{cluster::condition, command, pods::PodNames, record, times},
+    render::{cluster::holds, command, pods::PodNames, record},
     requests::with_owner,
 };
 use jiff::Timestamp;
@@ -16,7 +13,7 @@ use kube::ResourceExt;
 
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
-    follow::{Progress, follow_created, pickup_warning},
+    follow::{Progress, follow_created, pickup_warning, step_line},
     resolve,
     session::{POST, api_call},
 };
@@ -86,7 +83,7 @@ pub async fn run(session: &mut Session, args: &FailoverArgs) -> Result<CommandOu
 /// `gone` servers.
 fn question(cluster: &MysqlCluster, pods: &PodNames, candidate: Option<&str>, gone: &[String]) -> String {
     let primary = cluster.status.as_ref().and_then(|status| status.primary.as_deref()).unwrap_or("the primary");
-    let writable = condition(cluster, "Writable").is_some_and(|found| found.status == "True");
+    let writable = holds(cluster, "Writable");
     let to = candidate.unwrap_or("the best candidate");
     let name = cluster.name_any();
     let switchover = command(&cluster.namespace().unwrap_or_default(), &format!("switchover {name}"));
@@ -140,8 +137,7 @@ fn progress(record: &MysqlFailover, now: Timestamp) -> Progress {
         let created = record.creation_timestamp().map(|time| time.0);
         return Progress { lines: pickup_warning(created, now).into_iter().collect(), ended: None };
     };
-    let step = |step: &StepStatus| format!("  {:>8}   {}", times::took(step.started_ms), record::step(step));
-    let mut lines: Vec<_> = status.steps.iter().map(step).collect();
+    let mut lines: Vec<_> = status.steps.iter().map(step_line).collect();
     let ended = match phase {
         FailoverPhase::Succeeded => Some(CommandOutcome::Done),
         FailoverPhase::Failed => Some(CommandOutcome::Failed),

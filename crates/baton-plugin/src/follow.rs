@@ -5,8 +5,12 @@
 
 use std::{collections::BTreeSet, future::Future, io, time::Duration};
 
-use baton_api::v1alpha1::{MysqlFailover, mysql_failover::status::HookOutcome};
+use baton_api::v1alpha1::{
+    MysqlFailover,
+    mysql_failover::status::{HookOutcome, StepStatus},
+};
 use baton_client::render::{self, pods::PodNames};
+use futures::{FutureExt, future::LocalBoxFuture};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -102,6 +106,15 @@ pub(super) async fn follow<F>(
 where
     F: Future<Output = Result<Progress, PluginError>>,
 {
+    follow_boxed(session, options, &|| poll().boxed_local()).await
+}
+
+/// The body of [`follow`], which is compiled once for all commands.
+async fn follow_boxed<'a>(
+    session: &mut Session,
+    options: FollowOptions<'_>,
+    poll: &dyn Fn() -> LocalBoxFuture<'a, Result<Progress, PluginError>>,
+) -> Result<CommandOutcome, PluginError> {
     let (mut printed, mut warned) = (BTreeSet::new(), false);
     let mut interrupted = (session.terminal.interrupted)();
     let end = options.wait.timeout.map(|timeout| Instant::now() + timeout);
@@ -162,6 +175,11 @@ where
         session.print(&text.unwrap_or_default())?;
     }
     Ok(ended)
+}
+
+/// Formats a step of a recovery as a progress line.
+pub(super) fn step_line(step: &StepStatus) -> String {
+    format!("  {:>8}   {}", render::times::took(step.started_ms), render::record::step(step))
 }
 
 /// Prints a progress message: to standard error if `to_stderr` is set, otherwise to standard output.

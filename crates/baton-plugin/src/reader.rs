@@ -45,7 +45,7 @@ impl Access {
     }
 
     pub(super) async fn find<K: Kind>(&self, name: &str) -> Result<Option<K>, PluginError> {
-        let found = api_call("read the resource", self.untyped::<K>().get_opt(name)).await?;
+        let found = find(self.untyped::<K>(), name).await?;
         found.map(|found| self.reader(Output::Text).parse(&found)).transpose()
     }
 
@@ -59,13 +59,13 @@ impl Access {
 
     /// Reads an object without parsing it, so it gains no default and keeps the fields of newer releases.
     pub(super) async fn stored<K: Kind>(&self, name: &str) -> Result<DynamicObject, PluginError> {
-        let found = api_call("read the resource", self.untyped::<K>().get_opt(name)).await?;
+        let found = find(self.untyped::<K>(), name).await?;
         let kind = K::kind(&()).into_owned();
         found.ok_or_else(|| PluginError::Missing { kind, name: name.to_owned(), namespace: self.namespace.clone() })
     }
 
     pub(super) async fn all_stored<K: Kind>(&self) -> Result<Vec<DynamicObject>, PluginError> {
-        Ok(api_call("list the resources", self.untyped::<K>().list(&ListParams::default())).await?.items)
+        list(self.untyped::<K>()).await
     }
 
     /// Lists the clusters of all namespaces.
@@ -163,6 +163,15 @@ impl Session {
         let parse = |it| self.access.reader(output).parse(it).map_err(|error| self.note(&format!("error: {error}")));
         stored.iter().flat_map(parse).collect()
     }
+}
+
+// The requests are not generic, so that they are compiled once for all kinds.
+async fn find(api: Api<DynamicObject>, name: &str) -> Result<Option<DynamicObject>, PluginError> {
+    Ok(api_call("read the resource", api.get_opt(name)).await?)
+}
+
+async fn list(api: Api<DynamicObject>) -> Result<Vec<DynamicObject>, PluginError> {
+    Ok(api_call("list the resources", api.list(&ListParams::default())).await?.items)
 }
 
 fn escaped(value: &Value) -> Value {

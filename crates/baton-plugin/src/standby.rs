@@ -7,7 +7,10 @@ use baton_api::v1alpha1::{
     MysqlCluster,
     mysql_cluster::standby::{ANNOTATION_RECOPY, Phase, Role, STANDBY_READY, StandbyStatus},
 };
-use baton_client::render::{cluster::condition, command, instances};
+use baton_client::render::{
+    cluster::{condition, holds},
+    command, instances,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -175,10 +178,6 @@ async fn set(session: &mut Session, cluster: &str, field: &str, value: Value, do
         output: Output::default(),
     };
     spec::change(session, change, |_| Ok(value.clone())).await.map(drop)
-}
-
-fn holds(cluster: &MysqlCluster, kind: &str) -> bool {
-    condition(cluster, kind).is_some_and(|it| it.status == "True")
 }
 
 /// Prints each change of the phase and of its condition until `is_done`. With `gives_up`, also ends at a hopeless reason.

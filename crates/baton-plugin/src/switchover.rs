@@ -6,7 +6,7 @@ use baton_api::v1alpha1::{
     mysql_switchover::{CheckStatus, MAX_WRITE_BLOCK, SwitchoverPhase},
 };
 use baton_client::{
-    render::{pods::PodNames, record, times},
+    render::{pods::PodNames, record},
     requests::with_owner,
 };
 use jiff::Timestamp;
@@ -15,7 +15,7 @@ use kube::ResourceExt;
 
 use super::{
     Access, CommandOutcome, Output, PluginError, Session, Wait,
-    follow::{Progress, follow_created, pickup_warning},
+    follow::{Progress, follow_created, pickup_warning, step_line},
     resolve,
     session::{POST, api_call},
 };
@@ -107,7 +107,7 @@ fn progress(switchover: &MysqlSwitchover, record: Option<&MysqlFailover>, now: T
     if let Some(record) = record {
         lines.push(format!("in progress, recorded in MysqlFailover {}", record.name_any()));
         let steps = record.status.iter().flat_map(|status| &status.steps);
-        lines.extend(steps.map(|step| format!("  {:>8}   {}", times::took(step.started_ms), record::step(step))));
+        lines.extend(steps.map(step_line));
     }
     let ended = match phase {
         SwitchoverPhase::Pending | SwitchoverPhase::Prepared | SwitchoverPhase::Running => None,

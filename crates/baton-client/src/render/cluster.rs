@@ -27,6 +27,11 @@ pub fn condition<'a>(cluster: &'a MysqlCluster, kind: &str) -> Option<&'a Condit
     cluster.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)
 }
 
+/// Checks whether the cluster's condition of type `kind` is `True`.
+pub fn holds(cluster: &MysqlCluster, kind: &str) -> bool {
+    condition(cluster, kind).is_some_and(|found| found.status == "True")
+}
+
 /// Parses a server's role. A role that this version does not know is `Unknown`.
 pub fn role(server: &ServerStatus) -> Role {
     Role::deserialize(StrDeserializer::<Error>::new(&server.role)).unwrap_or(Role::Unknown)

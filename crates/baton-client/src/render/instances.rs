@@ -8,7 +8,10 @@ use baton_core::report::reason::Reason;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{cluster::condition, times};
+use super::{
+    cluster::{condition, holds},
+    times,
+};
 
 /// Returns `status.rollout`.
 pub fn rollout(cluster: &MysqlCluster) -> Option<&RolloutStatus> {
@@ -47,7 +50,7 @@ pub(super) fn replacement(cluster: &MysqlCluster, address: &str, now: Timestamp)
     let (name, patience) = (&instance.name, cluster.spec.instances.as_ref()?.replace_after);
     let waited_s = u64::try_from(now.duration_since(problem.since.0).as_secs()).unwrap_or_default();
     let when = match (patience.as_ms() / 1000).saturating_sub(waited_s) {
-        _ if condition(cluster, "Paused").is_some_and(|it| it.status == "True") => "after the pause".to_owned(),
+        _ if holds(cluster, "Paused") => "after the pause".to_owned(),
         0 => "as soon as the other instances allow it".to_owned(),
         left_s => format!("in {}", times::span(left_s)),
     };
