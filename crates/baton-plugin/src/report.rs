@@ -93,7 +93,7 @@ async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec
     resources.extend(list::<MysqlFailover>(access).await?);
     resources.extend(list::<MysqlSwitchover>(access).await?);
     resources.extend(list::<MysqlOperation>(access).await?);
-    // An older operator does not have these kinds.
+    // The bundle is still useful if these kinds are not installed, or the user may not list them.
     resources.extend(list::<MysqlRegistration>(access).await.unwrap_or_default());
     resources.extend(list::<MysqlUser>(access).await.unwrap_or_default());
     resources.extend(list::<MysqlDatabase>(access).await.unwrap_or_default());

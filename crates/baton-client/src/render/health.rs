@@ -277,7 +277,7 @@ impl<'a> Status<'a> {
             condition: broken,
             ..Finding::new(Risk::ReplicaDown, &it.state, it.problems.join("; "))
         };
-        // A status of an earlier release marks no server, and its condition is then reported as it is.
+        // A status that an earlier release stored marks no server, and its condition is then reported as it is.
         let mut marked = replicas().filter(|it| it.not_replicating).peekable();
         let is_covered = marked.peek().is_some() && marked.all(|it| is_down(it) || self.is_excused(it));
         // No replica can replicate from a primary that is down, which has its own finding.

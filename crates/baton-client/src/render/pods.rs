@@ -3,16 +3,13 @@
 
 use std::{collections::BTreeMap, fmt::Display};
 
-use baton_api::v1alpha1::{MysqlCluster, MysqlFailover, mysql_cluster::instances::names::LABEL_INSTANCE};
+use baton_api::v1alpha1::{MysqlCluster, MysqlFailover};
 use baton_core::model::{policy::Policy, snapshot::Snapshot};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use crate::pods::{Places, servers_of};
-
-/// Label in which a StatefulSet stores the name of each of its pods.
-const LABEL_POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 
 #[derive(Debug, Clone)]
 struct PodName {
@@ -43,12 +40,10 @@ impl PodNames {
         Self(by_address.into_iter().filter_map(entry).collect())
     }
 
-    /// Builds the map of pod names from the operator's cached state. The state from a replica of an earlier release has
-    /// only the labels of pods, so that only instances and the pods of a StatefulSet get a name.
+    /// Builds the map of pod names from the operator's cached state.
     pub fn from_cache(policy: &Policy, snapshot: &Snapshot) -> Self {
         let entries = policy.servers.iter().filter(|(_, facts)| facts.pod).filter_map(|(addr, facts)| {
-            let labeled = facts.labels.get(LABEL_INSTANCE).or(facts.labels.get(LABEL_POD_NAME));
-            let name = facts.pod_name.as_ref().or(labeled)?.clone();
+            let name = facts.pod_name.clone()?;
             let uuid = snapshot.last(addr).map(|observation| observation.identity.uuid.clone());
             Some((addr.to_string(), PodName { name, since: None, uuid }))
         });
@@ -230,8 +225,8 @@ mod tests {
     fn cached_pods_are_matched_to_a_record_by_server_uuid() {
         let (snapshot, mut policy) = (Cluster::primary_and_replicas(1).look(), policy());
         for (host, name) in [("p", "shop-0"), ("r1", "shop-1")] {
-            let labels = [(LABEL_POD_NAME.to_owned(), name.to_owned())].into();
-            policy.servers.insert(addr(host), ServerFacts { pod: true, labels, ..ServerFacts::default() });
+            let pod_name = Some(name.to_owned());
+            policy.servers.insert(addr(host), ServerFacts { pod: true, pod_name, ..ServerFacts::default() });
         }
         let names = PodNames::from_cache(&policy, &snapshot);
         assert_eq!(names.in_text("p:3306, r1:3306"), "shop-0, shop-1");
