@@ -103,9 +103,7 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
     let advisory = Health::of(cluster).findings.into_iter().filter(is_warning).filter_map(|it| it.condition);
     let conditions =
         weak.into_iter().chain(condition(cluster, "SpecWarning").filter(|it| !is_about_hooks(it))).chain(advisory);
-    let start = |message: &str| message.find(WOULD_CLOSE).or(message.find(WOULD_CLOSE_READERS));
-    let unmovable = condition(cluster, PROXY_READY).and_then(|it| it.message.get(start(&it.message)?..));
-    let unmovable = unmovable.map(|forecast| ("UnmovableConnections", forecast.to_owned()));
+    let unmovable = forecast(cluster).map(|forecast| ("UnmovableConnections", forecast.to_owned()));
     let spec = &cluster.spec;
     let is_held_back = spec.durability.mode != spec.durability_mode() && !spec.has_only_instances();
     let changes = is_held_back.then(|| ("WouldChange", WOULD_CHANGE.to_owned()));
@@ -114,6 +112,13 @@ fn warnings(cluster: &MysqlCluster) -> Vec<(&str, String)> {
         .chain(unmovable)
         .chain(conditions.map(|it| (it.reason.as_str(), it.message.clone())))
         .collect()
+}
+
+/// Returns the proxy's forecast of the connections that planned work would close. The status has it only as the end of
+/// the message of `ProxyReady`.
+fn forecast(cluster: &MysqlCluster) -> Option<&str> {
+    let message = &condition(cluster, PROXY_READY)?.message;
+    message.get(message.find(WOULD_CLOSE).or(message.find(WOULD_CLOSE_READERS))?..)
 }
 
 /// Returns the report for one cluster in the form used for `-o json` and `-o yaml`.
@@ -226,8 +231,8 @@ fn unlinked(line: &str) -> String {
 
 /// Splits `text` at its first `[label](target)` into the text before, the label, the target and the text after.
 fn link(text: &str) -> Option<(&str, &str, &str, &str)> {
-    let (before, rest) = text.split_once('[')?;
-    let (label, rest) = rest.split_once("](")?;
+    let (start, rest) = text.split_once("](")?;
+    let (before, label) = start.rsplit_once('[')?;
     let (target, after) = rest.split_once(')')?;
     Some((before, label, target, after))
 }
@@ -366,6 +371,12 @@ mod tests {
                 code.name()
             );
         }
+    }
+
+    #[test]
+    fn bracket_before_a_link_is_kept() {
+        let line = "Read `servers[].problems` and [the guide](security.md#tls).";
+        assert_eq!(unlinked(line), "Read `servers[].problems` and the guide (docs/security.md).");
     }
 
     #[test]
