@@ -6,7 +6,7 @@
 //! Equal Events are aggregated into one. An Event on a cluster names its `MysqlFailover` as the related object, which
 //! keeps the Events of different recoveries apart.
 
-use std::{collections::BTreeMap, fmt, future::Future, time::Duration};
+use std::{collections::BTreeMap, future::Future, time::Duration};
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
@@ -32,15 +32,10 @@ const BATCH_DELAY: Duration = Duration::from_millis(500);
 const FIELD_LEN_MAX: usize = 128;
 
 /// Publishes Events. Clones publish to the same queue.
-#[derive(Clone)]
+#[derive(derive_more::Debug, Clone)]
 pub struct Events {
+    #[debug(skip)]
     queue: mpsc::Sender<(Event, ObjectReference)>,
-}
-
-impl fmt::Debug for Events {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Events").field("free", &self.queue.capacity()).finish()
-    }
 }
 
 /// Builds the reference by which an Event names one of Baton's custom resources.

@@ -3,8 +3,6 @@
 //! Secrets are never listed or watched, so Baton needs only the `get` permission on them. Callers read them again every
 //! few seconds, and use a changed Secret immediately.
 
-use std::fmt;
-
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use secrecy::SecretString;
@@ -20,22 +18,17 @@ const SECRET_KEYS: [&str; 3] = ["password", "token", "secret"];
 
 /// A Secret read from the API server. Two values are equal if they have the same name, UID and `resourceVersion`.
 /// `Debug` never prints the data.
-#[derive(Clone)]
+#[derive(derive_more::Debug, Clone)]
 pub struct Loaded {
     name: String,
     version: (String, String),
+    #[debug(skip)]
     content: std::sync::Arc<Secret>,
 }
 
 impl PartialEq for Loaded {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name && self.version == other.version
-    }
-}
-
-impl fmt::Debug for Loaded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Secret {} at {}", self.name, self.version.1)
     }
 }
 

@@ -10,7 +10,6 @@ mod store;
 
 use std::{
     collections::BTreeMap,
-    fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -74,15 +73,10 @@ struct State {
 }
 
 /// The fake API server. Clones share the same state.
-#[derive(Clone)]
+#[derive(derive_more::Debug, Clone)]
 pub struct ApiServer {
+    #[debug(skip)]
     state: Arc<State>,
-}
-
-impl fmt::Debug for ApiServer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ApiServer").field("objects", &lock(&self.state.store).len()).finish()
-    }
 }
 
 impl Default for ApiServer {

@@ -1,7 +1,7 @@
 //! The I/O context of a plugin command: a Kubernetes client and the user's terminal.
 
 use std::{
-    fmt::{self, Debug},
+    fmt::Debug,
     future::Future,
     io::{self, Write},
     path::PathBuf,
@@ -66,18 +66,13 @@ pub struct Target {
 }
 
 /// A Kubernetes client and the namespace that a command works in.
-#[derive(Clone)]
+#[derive(derive_more::Debug, Clone)]
 pub struct Access {
     /// Client for the API server.
+    #[debug(skip)]
     pub client: Client,
     /// Namespace of the resources.
     pub namespace: String,
-}
-
-impl Debug for Access {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Access").field("namespace", &self.namespace).finish_non_exhaustive()
-    }
 }
 
 impl Access {
@@ -102,10 +97,13 @@ impl Access {
 }
 
 /// The user's terminal and clock. Tests replace each part.
+#[derive(derive_more::Debug)]
 pub struct Terminal {
     /// Standard output, for the command's result.
+    #[debug(skip)]
     pub out: Box<dyn Write>,
     /// Standard error, for hints, warnings and progress messages.
+    #[debug(skip)]
     pub notes: Box<dyn Write>,
     /// Returns the current time.
     pub now: fn() -> Timestamp,
@@ -115,12 +113,6 @@ pub struct Terminal {
     pub confirm: fn(&str) -> Option<bool>,
     /// Name of the local operating system user.
     pub user: String,
-}
-
-impl Debug for Terminal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Terminal").field("user", &self.user).finish_non_exhaustive()
-    }
 }
 
 /// API access and terminal of one command.

@@ -132,10 +132,6 @@ fn prune(target: &mut Value, before: &Value, now: &Value) {
 }
 
 impl Store {
-    pub(super) fn len(&self) -> usize {
-        self.objects.len()
-    }
-
     pub(super) fn version(&self) -> u64 {
         self.version
     }
