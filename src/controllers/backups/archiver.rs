@@ -53,7 +53,7 @@ fn conflict(kind: &str, name: &str) -> Problem {
 /// archiver and the backup pods.
 pub(super) async fn ensure(client: &Client, builder: &Builder<'_>) -> Result<Managers, Problem> {
     let identity = Box::pin(identity(client, builder.cluster)).await?;
-    let api: Api<Deployment> = Api::namespaced(client.clone(), &builder.cluster.namespace().unwrap_or_default());
+    let api: Api<Deployment> = pods::api(client, builder.cluster);
     let mut wanted = builder.archiver();
     let (name, hash) = (wanted.name_any(), digest(&json!(wanted.spec)));
     let found = Box::pin(call("read the archiver's Deployment", api.get_opt(&name))).await?;
@@ -69,7 +69,7 @@ pub(super) async fn ensure(client: &Client, builder: &Builder<'_>) -> Result<Man
 }
 
 async fn identity(client: &Client, cluster: &MysqlCluster) -> Result<Managers, Problem> {
-    let api: Api<Secret> = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
+    let api: Api<Secret> = pods::api(client, cluster);
     let name = pods::secret_name(&cluster.name_any());
     let secret = match call("read the archiver's Secret", api.get_opt(&name)).await? {
         Some(found) if pods::is_owned(&found, cluster) || is_orphan(&found, &cluster.name_any()) => found,
@@ -89,7 +89,7 @@ async fn identity(client: &Client, cluster: &MysqlCluster) -> Result<Managers, P
 
 /// Deletes the Deployment of a cluster that no longer has a repository.
 pub(super) async fn remove(client: &Client, cluster: &MysqlCluster) -> Result<(), CallError> {
-    let api: Api<Deployment> = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
+    let api: Api<Deployment> = pods::api(client, cluster);
     let name = archiver_name(&cluster.name_any());
     let found = Box::pin(call("read the archiver's Deployment", api.get_opt(&name))).await?;
     if found.is_some_and(|found| pods::is_owned(&found, cluster)) {
@@ -128,7 +128,7 @@ pub(super) async fn exchange(
 }
 
 async fn find(client: &Client, cluster: &MysqlCluster) -> Result<ServerAddr, Problem> {
-    let api: Api<Pod> = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
+    let api: Api<Pod> = pods::api(client, cluster);
     let selector = format!("{LABEL_CLUSTER}={},{LABEL_COMPONENT}={ARCHIVER}", cluster.name_any());
     let keep = |pod: Pod| (pod.creation_timestamp(), address(&pod), pod_problem(&pod));
     let mut pods = call("list the archiver's pods", list_selected(&api, &selector, keep)).await?;

@@ -38,15 +38,12 @@ const FAILURES_KEPT: usize = 3;
 /// Maximum length of a message, in bytes.
 const MESSAGE_MAX: usize = 2048;
 
-fn api(client: &Client, backup: &MysqlBackup) -> Api<MysqlBackup> {
-    Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default())
-}
-
 /// Creates a `MysqlBackup` unless it exists, and labels it as created by Baton. `schedule` is the name of its
 /// `MysqlBackupSchedule`, or empty for an unscheduled backup.
 pub(super) async fn create(client: &Client, mut backup: MysqlBackup, schedule: &str) -> Result<(), CallError> {
     backup.labels_mut().insert(LABEL_SCHEDULE.to_owned(), schedule.to_owned());
-    match Box::pin(call("create a MysqlBackup", api(client, &backup).create(&PostParams::default(), &backup))).await {
+    let api: Api<MysqlBackup> = pods::api(client, &backup);
+    match Box::pin(call("create a MysqlBackup", api.create(&PostParams::default(), &backup))).await {
         Err(error) if !error.is_already_exists() => Err(error),
         _ => Ok(()),
     }
@@ -69,7 +66,7 @@ pub(super) async fn write(
     status.completion_time = status.completion_time.or(succeeded.map(|_| Time(now)));
     let wanted = conditions::once(&status.phase, succeeded, &status.message);
     status.conditions = conditions::render(&before.conditions, &wanted, backup.metadata.generation, now);
-    Box::pin(write_once(&api(client, backup), backup, status)).await
+    Box::pin(write_once(&pods::api::<MysqlBackup>(client, backup), backup, status)).await
 }
 
 /// Deletes or expires obsolete `MysqlBackup`s, and creates one if the archiver's report calls for it. The archiver must
@@ -133,7 +130,7 @@ fn is_own(backup: &MysqlBackup) -> bool {
 }
 
 async fn delete(client: &Client, backup: &MysqlBackup) -> Result<(), CallError> {
-    let (api, name) = (api(client, backup), backup.name_any());
+    let (api, name) = (pods::api::<MysqlBackup>(client, backup), backup.name_any());
     match Box::pin(call("delete a MysqlBackup", api.delete(&name, &DeleteParams::default()))).await {
         Err(error) if !error.is_not_found() => Err(error),
         _ => Ok(()),
@@ -152,6 +149,6 @@ mod tests {
             is_near_limit(&cluster, &ArchiveReport { restore_s: Some(3000), replay_s, ..ArchiveReport::default() })
         };
         assert!(is_due(true, Some(2000)) && !is_due(false, Some(2000)));
-        assert!(!is_due(true, None), "an archiver of an earlier release does not report the replay");
+        assert!(!is_due(true, None), "the archiver has no estimate of the replay");
     }
 }

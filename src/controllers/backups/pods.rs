@@ -18,7 +18,7 @@ use k8s_openapi::{
         apis::meta::v1::{LabelSelector, ObjectMeta},
     },
 };
-use kube::{Resource, ResourceExt};
+use kube::{Api, Client, Resource, ResourceExt, core::NamespaceResourceScope};
 use serde_json::json;
 
 use super::{task::Task, timeout};
@@ -89,6 +89,14 @@ pub(super) fn metadata(name: String, cluster: &str, owner: &impl Resource<Dynami
         owner_references: Some(owners),
         ..ObjectMeta::default()
     }
+}
+
+/// Returns the API for the objects of one kind in the namespace of `neighbor`.
+pub(super) fn api<K>(client: &Client, neighbor: &impl ResourceExt) -> Api<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+{
+    Api::namespaced(client.clone(), &neighbor.namespace().unwrap_or_default())
 }
 
 /// Checks whether an object was made for `owner`, and not by a user or for an earlier object of that name.

@@ -30,7 +30,7 @@ use crate::{
         jobs::{Outcome, outcome},
     },
     v1alpha1::{
-        MysqlBackup, MysqlBackupStatus, MysqlCluster,
+        MysqlBackup, MysqlBackupStatus,
         mysql_backup::{BackupPhase, RestoreTest, TestResult},
     },
 };
@@ -50,6 +50,36 @@ pub(super) struct Context<'a> {
     pub(super) builder: Builder<'a>,
     pub(super) identity: &'a Managers,
     pub(super) assignment: &'a Assignment,
+}
+
+/// The stage of a backup, which is more precise than its phase.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The Job cannot be created yet.
+    Blocked,
+    /// The Job's pod is on a dead node.
+    Stuck,
+    /// The Job waits for its pod, or the pod waits for a server.
+    Waiting,
+    Working,
+    Succeeded,
+    Failed,
+}
+
+impl Stage {
+    /// Classifies the current step of a pod. Pods report their step only as text.
+    fn of_step(step: &str) -> Self {
+        if step.starts_with("waiting") { Self::Waiting } else { Self::Working }
+    }
+
+    fn phase(self) -> BackupPhase {
+        match self {
+            Self::Blocked | Self::Stuck => BackupPhase::Pending,
+            Self::Waiting | Self::Working => BackupPhase::Running,
+            Self::Succeeded => BackupPhase::Succeeded,
+            Self::Failed => BackupPhase::Failed,
+        }
+    }
 }
 
 /// One pod of the Job.
@@ -115,9 +145,7 @@ pub(super) async fn advance(
     cached: &MysqlBackup,
     context: Result<&Context<'_>, &Problem>,
 ) -> Result<Option<MysqlBackupStatus>, CallError> {
-    let namespace = cached.namespace().unwrap_or_default();
-    let (backups, jobs) =
-        (Api::<MysqlBackup>::namespaced(client.clone(), &namespace), Api::namespaced(client.clone(), &namespace));
+    let (backups, jobs) = (pods::api::<MysqlBackup>(client, cached), pods::api::<Job>(client, cached));
     // The cached `MysqlBackup` may still be unfinished after its Job was deleted, and would then get a second Job.
     let backup = Box::pin(call("read the MysqlBackup", get(backups, &cached.name_any()))).await?;
     let Some(backup) = backup.filter(|it| !is_finished(it) && it.metadata.deletion_timestamp.is_none()) else {
@@ -127,27 +155,32 @@ pub(super) async fn advance(
     status.history = status.history.or_else(|| Some(context.ok()?.assignment.history.id.clone()));
     let task = Task::of(&backup.spec);
     status.test_only = task != Ok(Task::Backup);
-    let job: Option<Job> = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
+    let job = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
     let mut keep_job = false;
     let mut failed_pods = Vec::new();
-    (status.phase, status.message) = match &job {
+    let (stage, message) = match &job {
         Some(job) if pods::is_owned(job, &backup) => {
             keep_job = matches!(outcome(job), Outcome::Failed(_));
             Box::pin(observe(client, (job, &backup), context.ok(), &mut status, &mut failed_pods)).await?
         }
-        Some(_) => (BackupPhase::Failed, format!("Job {name} exists and does not belong to this backup")),
-        None if phase(&backup) == BackupPhase::Running => (BackupPhase::Failed, format!("Job {name} was deleted")),
+        Some(_) => (Stage::Failed, format!("Job {name} exists and does not belong to this backup")),
+        None if phase(&backup) == BackupPhase::Running => (Stage::Failed, format!("Job {name} was deleted")),
         None => match task {
             Ok(task) => Box::pin(start(&jobs, &backup, &task, context)).await?,
-            Err(why) => (BackupPhase::Failed, why),
+            Err(why) => (Stage::Failed, why),
         },
     };
+    (status.phase, status.message) = (stage.phase(), message);
     // The Job reports a restored table in the place of a test, but it says nothing about the repository.
     if let Some(restore) = status.test.take_if(|_| backup.spec.restore_only.is_some()) {
         status.message = restore.message;
     }
-    if let Ok(context) = context {
-        apply_cluster_state(context.builder.cluster, &mut status);
+    // Name the clone that a backup waits for.
+    if matches!(stage, Stage::Blocked | Stage::Waiting)
+        && !status.test_only
+        && let Some(clone) = context.ok().and_then(|context| assignment::running_clone(context.builder.cluster))
+    {
+        status.message = format!("{clone}; {}", status.message);
     }
     let is_unchanged =
         backup.status.as_ref().is_some_and(|it| (it.phase, &it.message) == (status.phase, &status.message));
@@ -159,7 +192,7 @@ pub(super) async fn advance(
     }
     lifecycle::write(client, &backup, status.clone()).await?;
     // Each failed pod holds a volume sized for a full copy of the data. The status now records why it failed.
-    let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+    let api: Api<Pod> = pods::api(client, &backup);
     for pod in &failed_pods {
         drop(Box::pin(call("delete the pod of a failed attempt", api.delete(pod, &DeleteParams::default()))).await);
     }
@@ -178,17 +211,9 @@ pub(super) async fn advance(
     Ok(Some(status))
 }
 
-/// Names the clone that a backup waits for.
-fn apply_cluster_state(cluster: &MysqlCluster, status: &mut MysqlBackupStatus) {
-    let is_waiting = status.message.starts_with("waiting") && !status.test_only;
-    if let Some(clone) = assignment::running_clone(cluster).filter(|_| is_waiting) {
-        status.message = format!("{clone}; {}", status.message);
-    }
-}
-
 /// Deletes the Job of a failed or stuck backup, to free its volume, which is sized for a full copy of the data.
 pub(super) async fn release(client: &Client, backup: &MysqlBackup) -> Result<(), CallError> {
-    let jobs: Api<Job> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
+    let jobs: Api<Job> = pods::api(client, backup);
     let name = pods::job_name(backup);
     let job = Box::pin(call("read the backup's Job", jobs.get_opt(&name))).await?;
     match job.filter(|job| pods::is_owned(job, backup)) {
@@ -208,12 +233,12 @@ async fn start(
     backup: &MysqlBackup,
     task: &Task,
     context: Result<&Context<'_>, &Problem>,
-) -> Result<(BackupPhase, String), CallError> {
+) -> Result<(Stage, String), CallError> {
     // The Job would notice that only after it has restored the whole backup.
     if let (Task::Restore(_), Ok(context)) = (task, context)
         && let Some(why) = context.assignment.sources.lack_of_room()
     {
-        return Ok((BackupPhase::Failed, why));
+        return Ok((Stage::Failed, why));
     }
     let clones = *task == Task::Backup;
     let why = match context {
@@ -225,15 +250,15 @@ async fn start(
         Ok(context) => {
             let job = Box::pin(job(&jobs.clone().into_client(), backup, task, context)).await?;
             match Box::pin(call("create the backup's Job", jobs.create(&PostParams::default(), &job))).await {
-                Ok(_) => return Ok((BackupPhase::Running, "starting the Job".to_owned())),
+                Ok(_) => return Ok((Stage::Working, "starting the Job".to_owned())),
                 Err(error) if error.is_refusal() && !error.is_already_exists() => error.to_string(),
                 Err(error) => return Err(error),
             }
         }
     };
     Ok(match timeout::of_job(backup).is_some() && timeout::is_old(backup, Timestamp::now()) {
-        true => (BackupPhase::Failed, format!("the backup could not start within spec.timeout: {why}")),
-        false => (BackupPhase::Pending, format!("waiting: {why}")),
+        true => (Stage::Failed, format!("the backup could not start within spec.timeout: {why}")),
+        false => (Stage::Blocked, format!("waiting: {why}")),
     })
 }
 
@@ -251,7 +276,7 @@ async fn job(client: &Client, backup: &MysqlBackup, task: &Task, context: &Conte
     Ok(job)
 }
 
-/// Reads the Job's pods, and sends the running one its assignment. Returns the backup's phase and message, and adds the
+/// Reads the Job's pods, and sends the running one its assignment. Returns the backup's stage and message, and adds the
 /// Job's result to `status`. Adds the pods of earlier attempts to `failed_pods`.
 async fn observe(
     client: &Client,
@@ -259,19 +284,19 @@ async fn observe(
     context: Option<&Context<'_>>,
     status: &mut MysqlBackupStatus,
     failed_pods: &mut Vec<String>,
-) -> Result<(BackupPhase, String), CallError> {
-    let api: Api<Pod> = Api::namespaced(client.clone(), &job.namespace().unwrap_or_default());
+) -> Result<(Stage, String), CallError> {
+    let api: Api<Pod> = pods::api(client, job);
     let selector = format!("batch.kubernetes.io/controller-uid={}", job.uid().unwrap_or_default());
     let mut attempts = call("list the backup's pods", list_selected(&api, &selector, |pod| Attempt::of(&pod))).await?;
     attempts.sort_by_key(|attempt| attempt.created.clone());
     let result = attempts.iter().rev().find_map(Attempt::result);
-    if let Some((phase, message)) = conclude(&outcome(job), result.as_ref(), status) {
+    if let Some((stage, message)) = conclude(&outcome(job), result.as_ref(), status) {
         let is_unreported = backup.spec.restore_only.is_some() && !attempts.last().is_some_and(Attempt::has_reported);
-        return Ok((phase, if is_unreported { format!("{message}{UNREPORTED}") } else { message }));
+        return Ok((stage, if is_unreported { format!("{message}{UNREPORTED}") } else { message }));
     }
     let newest = attempts.pop().unwrap_or_default();
     if newest.is_stuck(Timestamp::now()) {
-        return Ok((BackupPhase::Pending, format!("starting again, because the node of pod {} is down", newest.name)));
+        return Ok((Stage::Stuck, format!("starting again, because the node of pod {} is down", newest.name)));
     }
     let known = status.message.split_once(EARLIER).and_then(|(_, why)| why.strip_suffix(')'));
     let earlier = result.and_then(|result| result.backup.err()).or_else(|| known.map(str::to_owned));
@@ -281,38 +306,33 @@ async fn observe(
         (Some(address), Some(context)) => context.identity.post(address, ASSIGN, context.assignment).await.ok(),
         _ => None,
     };
-    let step = step.or(newest.problem).unwrap_or_else(|| format!("waiting for the pod of Job {}", job.name_any()));
+    let (stage, step) = match step.or(newest.problem) {
+        Some(step) => (Stage::of_step(&step), step),
+        None => (Stage::Waiting, format!("waiting for the pod of Job {}", job.name_any())),
+    };
     let step = earlier.map_or_else(|| step.clone(), |why| format!("{step}{EARLIER}{why})"));
-    Ok(if is_overdue {
-        (BackupPhase::Failed, format!("the Job's pod did not start: {step}"))
-    } else {
-        (BackupPhase::Running, step)
-    })
+    Ok(if is_overdue { (Stage::Failed, format!("the Job's pod did not start: {step}")) } else { (stage, step) })
 }
 
-/// Returns the final phase and message, or `None` while the backup runs. A backup succeeds only if its pod reports
+/// Returns the final stage and message, or `None` while the backup runs. A backup succeeds only if its pod reports
 /// success in its termination message, whatever the Job's status.
-fn conclude(
-    job: &Outcome,
-    result: Option<&BackupResult>,
-    status: &mut MysqlBackupStatus,
-) -> Option<(BackupPhase, String)> {
+fn conclude(job: &Outcome, result: Option<&BackupResult>, status: &mut MysqlBackupStatus) -> Option<(Stage, String)> {
     let ended = match (result.map(|result| &result.backup), job) {
         (Some(Ok(_)), _) if status.test_only => match result.and_then(|result| result.test.as_ref()) {
-            Some(Ok(_)) => (BackupPhase::Succeeded, "the restore test has passed".to_owned()),
-            _ => (BackupPhase::Failed, "the restore test has failed".to_owned()),
+            Some(Ok(_)) => (Stage::Succeeded, "the restore test has passed".to_owned()),
+            _ => (Stage::Failed, "the restore test has failed".to_owned()),
         },
         (Some(Ok(stored)), _) => {
             (status.id, status.bytes) = (Some(stored.id.clone()), stored.bytes.try_into().ok());
-            (BackupPhase::Succeeded, format!("stored as {} ({} MiB)", stored.id, stored.bytes.div_ceil(1 << 20)))
+            (Stage::Succeeded, format!("stored as {} ({} MiB)", stored.id, stored.bytes.div_ceil(1 << 20)))
         }
         (_, Outcome::Pending | Outcome::Running) => return None,
-        (Some(Err(why)), Outcome::Failed(job)) => (BackupPhase::Failed, format!("{why} ({job})")),
-        (None, Outcome::Failed(job)) => (BackupPhase::Failed, job.clone()),
+        (Some(Err(why)), Outcome::Failed(job)) => (Stage::Failed, format!("{why} ({job})")),
+        (None, Outcome::Failed(job)) => (Stage::Failed, job.clone()),
         (_, Outcome::Succeeded) => {
             let message =
                 "the Job's pod was deleted with its result; status.backup of the cluster lists the stored backups";
-            (BackupPhase::Failed, message.to_owned())
+            (Stage::Failed, message.to_owned())
         }
     };
     status.test = result.and_then(|result| result.test.clone()).map(|test| RestoreTest {
@@ -334,7 +354,7 @@ mod tests {
         let conclude = |job: Outcome, ended: Option<&str>| {
             let (attempt, mut status) =
                 (Attempt { ended: ended.map(Into::into), ..Attempt::default() }, Default::default());
-            let phase = conclude(&job, attempt.result().as_ref(), &mut status).map(|(phase, _)| phase);
+            let phase = conclude(&job, attempt.result().as_ref(), &mut status).map(|(stage, _)| stage.phase());
             (phase, status.test.map(|test| test.result))
         };
         assert_eq!(conclude(Outcome::Running, Some(stored)), (Some(BackupPhase::Succeeded), Some(TestResult::Failed)));

@@ -4,6 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 use kube::{Api, Client, ResourceExt};
 
+use super::pods;
 use crate::{
     k8s::deadline::{CallError, call},
     v1alpha1::{MysqlBackup, mysql_backup},
@@ -30,7 +31,7 @@ pub(super) async fn has_stalled(client: &Client, backup: &MysqlBackup) -> Result
     if of_job(backup).is_some() || !is_old(backup, now) {
         return Ok(false);
     }
-    let api: Api<MysqlBackup> = Api::namespaced(client.clone(), &backup.namespace().unwrap_or_default());
+    let api: Api<MysqlBackup> = pods::api(client, backup);
     let whole = Box::pin(call("read the MysqlBackup", api.get_metadata(&backup.name_any()))).await?;
     Ok(is_unchanged(&whole, limit(backup), now))
 }
