@@ -15,9 +15,9 @@ use kube::Api;
 use serde_json::json;
 
 use super::{
+    failure::Failure,
     secrets::{self, Content, random_hex},
     spec::Cluster,
-    steps::Failure,
 };
 use crate::{
     controllers::model::digest,

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, api::PostParams};
 
-use super::steps::Failure;
+use super::failure::{Denial, Failure};
 use crate::k8s::deadline::call;
 
 /// Creates `pod` in a dry run, which passes through validation, Pod Security and all admission webhooks.
@@ -11,7 +11,7 @@ pub(super) async fn check(api: &Api<Pod>, pod: &Pod) -> Result<(), Failure> {
     let params = PostParams { dry_run: true, ..PostParams::default() };
     match Box::pin(call("create a pod in a dry run", api.create(&params, pod))).await {
         // The pod to be replaced still holds the name and its share of the ResourceQuota, so neither error counts.
-        Err(error) if error.is_already_exists() || error.to_string().contains("exceeded quota") => Ok(()),
+        Err(error) if error.is_already_exists() || Denial::of(&error) == Some(Denial::QuotaExceeded) => Ok(()),
         result => Ok(result.map(drop)?),
     }
 }

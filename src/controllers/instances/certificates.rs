@@ -26,9 +26,9 @@ use x509_cert::{
 };
 
 use super::{
+    failure::Failure,
     secrets::{self, Content},
     spec::Cluster,
-    steps::Failure,
 };
 use crate::{
     controllers::{

@@ -49,6 +49,11 @@ impl Marks {
     }
 }
 
+/// Checks whether a recovery runs or is unfinished.
+pub(super) fn is_recovering(engine: &ClusterState) -> bool {
+    engine.history.unfinished.is_some() || engine.view.as_ref().is_some_and(|view| view.recovering.is_some())
+}
+
 /// The engine's state at one moment.
 pub(crate) struct EngineView {
     pub(crate) state: Arc<ClusterState>,
@@ -68,8 +73,7 @@ impl EngineView {
     }
 
     pub(crate) fn is_recovering(&self) -> bool {
-        self.state.history.unfinished.is_some()
-            || self.state.view.as_ref().is_some_and(|view| view.recovering.is_some())
+        is_recovering(&self.state)
     }
 
     /// Returns the primary, the running recoveries and the clone donors. The servers in `terminating` are about to shut

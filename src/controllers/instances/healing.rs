@@ -6,17 +6,13 @@ use std::time::Duration;
 
 use baton_client::records::translate::recovery_of;
 use jiff::Timestamp;
-use kube::{
-    ResourceExt,
-    api::{Patch, PatchParams},
-};
-use serde_json::json;
+use kube::ResourceExt;
 use tokio::time::Instant;
 
 use super::steps::Executor;
 use crate::{
     core::instances::state::Instance,
-    k8s::deadline::{CallError, call},
+    k8s::deadline::CallError,
     v1alpha1::{MysqlFailover, mysql_cluster::instances::names::ANNOTATION_HEALED_AT},
 };
 
@@ -43,11 +39,8 @@ impl Healing {
             unmarked
                 && recovery_of(record).is_ok_and(|it| it.phase.promoted() && !it.cause.reopens() && past(it.epoch.0))
         };
-        let (api, params) = (executor.api::<MysqlFailover>(), PatchParams::default());
         for record in executor.resources.objects.records.iter().filter(blocks) {
-            let annotations = json!({ ANNOTATION_HEALED_AT: format!("{:.0}", Timestamp::now()) });
-            let patch = Patch::Merge(json!({ "metadata": { "uid": record.uid(), "annotations": annotations } }));
-            Box::pin(call("annotate a MysqlFailover", api.patch_metadata(&record.name_any(), &params, &patch))).await?;
+            executor.annotate(record, ANNOTATION_HEALED_AT, &format!("{:.0}", Timestamp::now())).await?;
         }
         Ok(())
     }

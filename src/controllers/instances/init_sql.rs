@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client};
 
-use super::{spec::Cluster, steps::Failure};
+use super::{failure::Failure, spec::Cluster};
 use crate::{
     core::instances::{
         cause::{Cause, Problem},

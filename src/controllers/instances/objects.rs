@@ -16,9 +16,11 @@ use k8s_openapi::{
         util::intstr::IntOrString,
     },
 };
+use kube::{Resource, ResourceExt};
 
 use super::spec::Cluster;
 use crate::{
+    core::instances::cause::{Cause, Problem},
     k8s::apply::owned_by,
     v1alpha1::{
         LABEL_CLUSTER,
@@ -58,6 +60,13 @@ pub(super) fn belongs_to(metadata: &ObjectMeta, cluster: &str) -> bool {
     let has =
         |key: &str, value: &str| metadata.labels.as_ref().and_then(|all| all.get(key)).is_some_and(|it| it == value);
     has(LABEL_CLUSTER, cluster) && has(LABEL_MANAGED_BY, "baton")
+}
+
+/// Returns the problem that `object` has a name that the cluster needs, and does not belong to the cluster.
+pub(super) fn name_conflict<K: Resource<DynamicType = ()>>(object: &K) -> Problem {
+    let (kind, name) = (K::kind(&()), object.name_any());
+    let message = format!("{kind} {name} exists and was not created by Baton; delete it, or rename the cluster");
+    Problem::new(Cause::NameConflict, message)
 }
 
 /// Returns the metadata of an object that is deleted with the cluster.

@@ -6,13 +6,13 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::{accounts::Generated, binary_logs, spec::Cluster, steps::Executor, upkeep};
+use super::{accounts::Generated, binary_logs, publish, spec::Cluster, steps::Executor, upkeep};
 use crate::{
     core::instances::{
         protocol::{self, Phase, Repair},
         state::{Instance, State},
     },
-    telemetry::event::{Event, instances::InstanceNotice},
+    telemetry::event::instances::InstanceNotice,
 };
 
 /// Minimum time between two repair requests to the instance managers.
@@ -39,11 +39,7 @@ impl Repairs {
         }
         self.requested_at = Some(Instant::now());
         let rewind_epoch = executor.cluster.status.epoch.and_then(|it| it.try_into().ok()).filter(|_| rewinds);
-        let able = |instance: &&Instance| {
-            instance.is(Phase::Running)
-                && !instance.is_exempt()
-                && instance.report.as_ref().is_some_and(|it| it.repairs)
-        };
+        let able = |instance: &&Instance| instance.is(Phase::Running) && !instance.is_exempt();
         let send = async |instance: &Instance| {
             let request = Repair { rewind_epoch, ..request_for(state, instance, executor.accounts) };
             if let Err(error) = executor.send(instance.number, protocol::REPAIR, &request).await {
@@ -66,11 +62,7 @@ impl Repairs {
                 if notice.at_us > *last {
                     *last = notice.at_us;
                     let event = InstanceNotice { cluster: &cluster.key, instance: &state.name_of(instance), notice };
-                    event.emit(&shared.metrics);
-                    event
-                        .kubernetes()
-                        .iter()
-                        .for_each(|event| shared.events.cluster(&cluster.key, &cluster.uid, event));
+                    publish::event(shared, cluster, &event);
                 }
             }
         }

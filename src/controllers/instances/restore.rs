@@ -9,11 +9,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, PodSpec, Sec
 use kube::{Api, ResourceExt, core::ObjectMeta};
 use serde_json::json;
 
-use super::{
-    init_sql,
-    spec::Cluster,
-    steps::{Executor, Failure},
-};
+use super::{failure::Failure, init_sql, spec::Cluster, steps::Executor};
 use crate::{
     backup::{
         protocol::{Automatic, OwnBackups, RENEW, RestoreOrder, RestoreRequest},

@@ -8,7 +8,10 @@ use crate::{
     core::{
         diagnose::quarantine::doubt_of_record,
         failover::recovery::{Loss, Recovery},
-        instances::{cause::Cause, role::State, state::Instance},
+        instances::{
+            cause::Cause,
+            state::{Instance, State},
+        },
     },
     v1alpha1::{MysqlFailover, mysql_cluster::AcknowledgedStatus},
 };

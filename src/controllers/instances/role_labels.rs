@@ -1,16 +1,11 @@
 //! Labels each pod with the role of its server. The label lags a failover by a few seconds, so routing never uses it.
 
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
 use super::steps::Executor;
 use crate::{
-    core::instances::{
-        role::State,
-        state::{Instance, Membership},
-    },
-    k8s::deadline::{CallError, call},
+    core::instances::state::{Instance, Membership, State},
+    k8s::deadline::CallError,
     v1alpha1::LABEL_ROLE,
 };
 
@@ -27,15 +22,13 @@ fn role(state: &State, instance: &Instance) -> Option<&'static str> {
 
 /// Updates the role labels that differ. The primary is labeled last, so that two pods never have the role `primary`.
 pub(super) async fn update(executor: &Executor<'_>) -> Result<(), CallError> {
-    let (state, observed, api) = (executor.state, executor.observed, executor.api::<Pod>());
+    let (state, observed) = (executor.state, executor.observed);
     let mut wanted: Vec<_> = state.instances.iter().map(|instance| (instance.number, role(state, instance))).collect();
     wanted.sort_by_key(|(_, role)| *role == Some(PRIMARY));
     for (number, role) in wanted {
         let differs = observed.roles.get(&number).map(String::as_str) != role;
         let Some(pod) = observed.pods.get(&number).filter(|_| differs && executor.shared.leads()) else { continue };
-        let patch = Patch::Merge(json!({ "metadata": { "uid": pod.uid, "labels": { LABEL_ROLE: role } } }));
-        Box::pin(call("label a pod with its role", api.patch_metadata(&pod.name, &PatchParams::default(), &patch)))
-            .await?;
+        executor.patch_pod("label a pod with its role", pod, json!({ "labels": { LABEL_ROLE: role } })).await?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{Api, ResourceExt, api::PostParams};
 
-use super::{objects, spec::Cluster, steps::Failure};
+use super::{failure::Failure, objects, spec::Cluster};
 use crate::{
     core::instances::cause::{Cause, Problem},
     k8s::deadline::call,
@@ -60,9 +60,8 @@ pub(super) async fn update(
     change: impl FnOnce(&mut Content) -> Result<(), Problem>,
 ) -> Result<Content, Failure> {
     let stored = call("read a Secret", api.get_opt(name)).await?;
-    if stored.as_ref().is_some_and(|secret| !objects::belongs_to(&secret.metadata, &cluster.key.name)) {
-        let message = format!("Secret {name} exists and was not created by Baton; delete it, or rename the cluster");
-        return Err(Problem::new(Cause::NameConflict, message).into());
+    if let Some(foreign) = stored.as_ref().filter(|secret| !objects::belongs_to(&secret.metadata, &cluster.key.name)) {
+        return Err(objects::name_conflict(foreign).into());
     }
     let before = stored.as_ref().map(Content::of);
     let mut content = before.clone().unwrap_or_default();

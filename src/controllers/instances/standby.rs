@@ -23,17 +23,15 @@ use self::{
     source::{Routes, Source},
     watcher::Watcher,
 };
-use super::{
-    engine_view::EngineView,
-    restore,
-    spec::Cluster,
-    steps::{Executor, Failure},
-};
+use super::{engine_view::EngineView, failure::Failure, publish, restore, spec::Cluster, steps::Executor};
 use crate::{
     backup::standby::{COPY, ORDER, Order},
     controllers::{model, shared::Shared},
     core::{
-        instances::{protocol, role::State, state::Instance},
+        instances::{
+            protocol,
+            state::{Instance, State},
+        },
         model::id::ClusterKey,
         report::printable,
         standby::{
@@ -155,11 +153,7 @@ impl StandbyController {
         if let (Some(side), Some(before)) = (&side, &before)
             && (side.phase, side.term.number) != (before.phase, before.term.number)
         {
-            let event = SideChanged { cluster: &cluster.key, before, side };
-            event.emit(&shared.metrics);
-            for event in event.kubernetes() {
-                shared.events.cluster(&cluster.key, &cluster.uid, &event);
-            }
+            publish::event(shared, cluster, &SideChanged { cluster: &cluster.key, before, side });
         }
         let gauge = &self.gauge;
         StandbyObserved {

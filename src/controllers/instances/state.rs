@@ -1,6 +1,9 @@
 //! Assembles the planner's state from the spec, the status, the objects, the managers' reports and the engine's view.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -13,13 +16,16 @@ use super::{
     standby, status, switchover,
 };
 use crate::{
-    controllers::control::Managers,
-    core::instances::{
-        cause::{Cause, Problem},
-        protocol::Report,
-        role::State,
-        state::{self, Check, Claim, Instance, Membership, Pod, Record},
+    controllers::{control::Managers, shared::Shared},
+    core::{
+        instances::{
+            cause::{Cause, Problem},
+            protocol::Report,
+            state::{Check, Claim, Instance, Membership, Pod, Record, State},
+        },
+        model::id::ClusterKey,
     },
+    engine::cluster_state::ClusterState,
     v1alpha1::{
         MysqlSwitchover,
         mysql_cluster::instances::{names, status::RevisionStatus},
@@ -50,6 +56,14 @@ pub(super) async fn reports(managers: &Managers, cluster: &Cluster, observed: &O
         clone.donor = address_of(&clone.donor, observed).unwrap_or_else(|| clone.donor.clone());
     }
     reports
+}
+
+/// Queries the engine for its current state. Returns `None` if no engine runs for the cluster.
+pub(super) async fn of_engine(shared: &Shared, key: &ClusterKey) -> Result<Option<Arc<ClusterState>>, String> {
+    let Some(handle) = shared.registry.handle(key) else { return Ok(None) };
+    // A cluster without pods has no probe results. The reconciliation must continue, to create the pods.
+    let state = handle.query().await.filter(|state| state.view.is_some() || state.snapshot.servers.is_empty());
+    state.map(Some).ok_or_else(|| "the cluster's task has not probed the servers".to_owned())
 }
 
 /// Returns the IP address and port of the instance that has the DNS name `donor`. A clone uses that name if the donor
@@ -90,9 +104,10 @@ impl Sources<'_> {
             observed.pods.values().filter(|pod| pod.state.deleting).filter_map(|pod| pod.state.address.as_ref());
         let first = if cluster.object.spec.pod_selector.is_some() { AFTER_STATEFUL_SET } else { 0 };
         let numbers = observed.claims.keys().chain(observed.pods.keys()).copied();
-        let common = state::State {
+        let state = State {
             name: cluster.key.name.clone(),
             spec: cluster.for_planner(self.target.as_ref().map(spec::revision).map_err(Problem::clone), paused),
+            role: standby::stored::role(cluster, self.view),
             revisions: cluster
                 .rollout
                 .revisions
@@ -107,13 +122,13 @@ impl Sources<'_> {
                 .values()
                 .filter(|it| it.state.retained.is_some() && !it.state.claim.deleting)
                 .count(),
+            retired: Vec::new(),
             had_primary: cluster.status.primary.is_some() || cluster.status.epoch > Some(0),
             has_membership: cluster.status.semi_sync.is_some(),
             switchover: switchover::state(cluster, self.switchovers, self.now),
             engine: self.view.map(|view| view.engine(&terminating.collect(), &cluster.status.quarantined)),
         };
-        let retired_through = cluster.status.standby.as_ref().and_then(|status| status.retired_through);
-        State::new(common, standby::stored::role(cluster, self.view), retired_through)
+        state.without_earlier_copy(cluster.status.standby.as_ref().and_then(|status| status.retired_through))
     }
 
     /// Returns the instances in the status, and one for each claim that an earlier `MysqlCluster` left behind.
@@ -184,20 +199,21 @@ pub(super) mod tests {
             acking: 1,
             may_run_alone: false,
         };
-        let common = state::State {
+        State {
             name: shop.key.name.clone(),
             spec: shop.for_planner(Ok(spec::revision(&shop.target(None).unwrap())), false),
+            role: Role::Primary,
             revisions: BTreeMap::new(),
             check: Check::Absent,
             last_number: instances.iter().map(|instance| instance.number).max().unwrap_or_default(),
             instances,
             retained: 0,
+            retired: Vec::new(),
             had_primary: true,
             has_membership: true,
             switchover: Switchover::Idle,
             engine: Some(Engine { primary: Some(primary), ..Engine::default() }),
-        };
-        State::new(common, Role::Primary, None)
+        }
     }
 
     #[test]

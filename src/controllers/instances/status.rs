@@ -11,9 +11,8 @@ use crate::{
         nodes::Nodes,
         plan::Plan,
         protocol::Phase,
-        role::State,
         settings::Config,
-        state::{Instance, Membership, Record},
+        state::{Instance, Membership, Record, State},
     },
     k8s::conditions::{self, DesiredCondition, cut},
     v1alpha1::{
@@ -49,6 +48,12 @@ pub(super) fn record(stored: &InstanceStatus, now: Timestamp) -> (Record, Option
     (Record { membership, revision: stored.revision.clone(), version }, fault)
 }
 
+/// The most important problem and the remaining work, from the planner or from the controller.
+pub(super) struct Summary {
+    pub(super) problem: Option<Problem>,
+    pub(super) progress: Option<String>,
+}
+
 /// The inputs of the status.
 pub(super) struct Rendering<'a> {
     pub(super) cluster: &'a Cluster,
@@ -56,6 +61,7 @@ pub(super) struct Rendering<'a> {
     pub(super) state: &'a State,
     pub(super) nodes: &'a Nodes,
     pub(super) plan: &'a Plan,
+    pub(super) summary: &'a Summary,
     pub(super) target: Option<&'a RevisionStatus>,
     pub(super) now: Timestamp,
 }
@@ -64,7 +70,7 @@ impl Rendering<'_> {
     pub(super) fn status(&self) -> MysqlClusterStatus {
         let instances: Vec<_> =
             self.plan.records.iter().map(|(number, record)| self.instance(*number, record)).collect();
-        let (cluster, plan) = (self.cluster, self.plan);
+        let (cluster, plan, summary) = (self.cluster, self.plan, self.summary);
         let retained = self.observed.claims.values().filter(|claim| !claim.state.claim.deleting).filter_map(|claim| {
             let until = claim
                 .state
@@ -79,8 +85,8 @@ impl Rendering<'_> {
             ready: format!("{ready}/{}", cluster.spec.count),
             updated: u32::try_from(plan.updated).unwrap_or(u32::MAX),
             selector: format!("{LABEL_CLUSTER}={},{}", cluster.key.name, names::LABEL_INSTANCE),
-            progress: progress(plan),
-            problem: plan.problem.as_ref().map(|found| problem(found, cluster.rollout.problem.as_ref(), self.now)),
+            progress: progress(plan, summary),
+            problem: summary.problem.as_ref().map(|found| problem(found, cluster.rollout.problem.as_ref(), self.now)),
             last_number: plan.records.keys().copied().fold(self.state.last_number, u32::max),
             revision: plan.target.as_ref().map(|target| target.name.clone()),
             revisions: self.revisions(&instances),
@@ -145,12 +151,13 @@ impl Rendering<'_> {
 }
 
 /// Returns `status.rollout.progress`. The fault of an instance blocks nothing unless a change is under way.
-fn progress(plan: &Plan) -> Option<String> {
+fn progress(plan: &Plan, summary: &Summary) -> Option<String> {
     let target = plan.target.as_ref().map(|target| &target.name);
     let is_settled =
         plan.records.values().all(|it| it.membership == Membership::Member && it.revision.as_ref() == target);
-    let blocking = plan.problem.as_ref().filter(|problem| !is_settled || plan.faults.values().all(|it| it != *problem));
-    blocking.map(|problem| format!("blocked: {}", problem.cause)).or_else(|| plan.progress.clone())
+    let blocking =
+        summary.problem.as_ref().filter(|problem| !is_settled || plan.faults.values().all(|it| it != *problem));
+    blocking.map(|problem| format!("blocked: {}", problem.cause)).or_else(|| summary.progress.clone())
 }
 
 fn activity(instance: &Instance, stopped: bool) -> &'static str {
@@ -246,11 +253,10 @@ mod tests {
             let plan = Plan {
                 records: [(1, Record { membership, revision: None, version: None })].into(),
                 faults: [(1, fault.clone())].into(),
-                problem: Some(fault.clone()),
-                progress: Some("waiting".to_owned()),
                 ..Plan::default()
             };
-            assert_eq!(progress(&plan).as_deref(), Some(expected));
+            let summary = Summary { problem: Some(fault.clone()), progress: Some("waiting".to_owned()) };
+            assert_eq!(progress(&plan, &summary).as_deref(), Some(expected));
         }
     }
 

@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
-    Api, Resource,
+    Api, Resource, ResourceExt,
     api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions},
     core::NamespaceResourceScope,
 };
@@ -18,11 +18,13 @@ use serde_json::{Value, json};
 use super::{
     InstanceSettings,
     accounts::Generated,
-    admission, architecture, init_sql, objects,
+    admission, architecture,
+    failure::{Denial, Failure, check_leadership},
+    init_sql, objects,
     observe::{Found, Observed},
     origin,
     pod::PodBuilder,
-    restore, retained,
+    publish, restore, retained,
     spec::Cluster,
     standby::{self, source::Routes},
     switchover,
@@ -39,9 +41,8 @@ use crate::{
             nodes::Nodes,
             plan::{Step, size_for_new_claim},
             protocol::{self, Accounts, CloneRequest, Initialize, Phase, Report},
-            role::State,
             settings::immutable,
-            state::Instance,
+            state::{self, Instance, State},
         },
         model::id::ServerAddr,
     },
@@ -49,52 +50,9 @@ use crate::{
         apply::owned_by,
         deadline::{CallError, call},
     },
-    telemetry::event::{Event, instances::InstanceStep},
-    v1alpha1::{mysql_cluster::instances::status::RevisionStatus, quantity::Quantity},
+    telemetry::event::instances::InstanceStep,
+    v1alpha1::{MysqlFailover, mysql_cluster::instances::status::RevisionStatus, quantity::Quantity},
 };
-
-/// Failure of a reconciliation.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
-    /// A failure that a user must fix. It is reported in the status.
-    #[error(transparent)]
-    Lasting(#[from] Problem),
-    /// A failure that a retry is expected to fix.
-    #[error("{0}")]
-    Transient(String),
-    /// A lost compare-and-swap. A user cannot fix it, so it is never reported in the status.
-    #[error("{0}")]
-    Conflict(String),
-}
-
-impl Failure {
-    /// Checks whether `step` has exceeded a ResourceQuota that retained claims use too.
-    pub(super) fn is_storage_quota(&self, step: &Step) -> bool {
-        matches!(step, Step::CreateClaim(_) | Step::Expand(..))
-            && matches!(self, Self::Lasting(problem) if problem.cause == Cause::QuotaExceeded)
-    }
-}
-
-impl From<CallError> for Failure {
-    fn from(error: CallError) -> Self {
-        let message = error.to_string();
-        match () {
-            () if error.is_conflict() => Self::Conflict(message),
-            () if !error.is_refusal() || error.is_not_found() => Self::Transient(message),
-            () if error.is_already_exists() => Problem::new(Cause::NameConflict, message).into(),
-            () if message.contains(" quota") => Problem::new(Cause::QuotaExceeded, message).into(),
-            () => Problem::new(Cause::RequestRejected, message).into(),
-        }
-    }
-}
-
-/// Fails if this operator replica has lost the Lease since the reconciliation began.
-pub(super) fn check_leadership(shared: &Shared) -> Result<(), Failure> {
-    if !shared.leads() {
-        return Err(Failure::Transient("this operator replica is no longer the leader".to_owned()));
-    }
-    Ok(())
-}
 
 /// Everything that the steps of one plan need.
 pub(super) struct Executor<'a> {
@@ -113,8 +71,25 @@ pub(super) struct Executor<'a> {
 }
 
 impl Executor<'_> {
-    /// Executes a step. Adds the UID of a claim that cannot be expanded to `fixed_size`.
-    pub(super) async fn execute(&self, step: &Step, fixed_size: &mut BTreeSet<String>) -> Result<(), Failure> {
+    /// Executes all steps, so that one failure does not hold up the other instances, and returns the first failure.
+    /// Adds the UID of a claim that cannot be expanded to `fixed_size`.
+    pub(super) async fn run(&self, steps: &[Step], fixed_size: &mut BTreeSet<String>) -> Result<(), Failure> {
+        let (mut result, mut failed) = (Ok(()), BTreeSet::new());
+        let mut no_quota = false;
+        for step in steps {
+            // The later steps of an instance depend on its earlier ones.
+            if !failed.contains(&step.instance())
+                && let Err(failure) = Box::pin(self.execute(step, fixed_size)).await
+            {
+                no_quota |= result.is_ok() && failure.is_storage_quota(step);
+                failed.insert(step.instance());
+                result = result.and(Err(failure));
+            }
+        }
+        result.and(Box::pin(self.clean_up(no_quota)).await)
+    }
+
+    async fn execute(&self, step: &Step, fixed_size: &mut BTreeSet<String>) -> Result<(), Failure> {
         self.check_leadership()?;
         let annotate = |key: &str, value: String| json!({ "metadata": { "annotations": { key: value } } });
         match step {
@@ -156,7 +131,7 @@ impl Executor<'_> {
 
     /// Deletes the pods and the retained claims that are no longer needed, and updates the metadata of the others.
     /// `no_quota` means that a ResourceQuota has just refused a claim.
-    pub(super) async fn clean_up(&self, no_quota: bool) -> Result<(), Failure> {
+    async fn clean_up(&self, no_quota: bool) -> Result<(), Failure> {
         let pending = self.target.filter(|target| self.cluster.rollout.revision.as_ref() != Some(&target.name));
         let pending = pending.map(|target| super::pod::check_name(self.cluster, target));
         for check in self.observed.checks.iter().filter(|check| Some(&check.name) != pending.as_ref()) {
@@ -184,12 +159,10 @@ impl Executor<'_> {
     /// Makes the cluster the owner of the pods that Velero has restored. They are not recreated, because Velero may
     /// still be filling their volumes.
     async fn adopt_pods(&self) -> Result<(), Failure> {
-        let (api, params) = (self.api::<Pod>(), PatchParams::default());
         for pod in self.observed.orphans.iter().filter_map(|number| self.observed.pods.get(number)) {
             self.check_leadership()?;
             let owners = [owned_by(&self.cluster.key, &self.cluster.uid)];
-            let patch = Patch::Merge(json!({ "metadata": { "uid": pod.uid, "ownerReferences": owners } }));
-            Box::pin(call("adopt a pod", api.patch_metadata(&pod.name, &params, &patch))).await?;
+            self.patch_pod("adopt a pod", pod, json!({ "ownerReferences": owners })).await?;
         }
         Ok(())
     }
@@ -342,6 +315,27 @@ impl Executor<'_> {
         }
     }
 
+    /// Merges `metadata` into that of exactly the pod that was observed.
+    pub(super) async fn patch_pod(
+        &self,
+        what: &'static str,
+        pod: &Found<state::Pod>,
+        mut metadata: Value,
+    ) -> Result<(), CallError> {
+        metadata["uid"] = json!(pod.uid);
+        let patch = Patch::Merge(json!({ "metadata": metadata }));
+        Box::pin(call(what, self.api::<Pod>().patch_metadata(&pod.name, &PatchParams::default(), &patch)))
+            .await
+            .map(drop)
+    }
+
+    /// Sets an annotation on a `MysqlFailover`.
+    pub(super) async fn annotate(&self, record: &MysqlFailover, key: &str, value: &str) -> Result<(), CallError> {
+        let (api, name, params) = (self.api::<MysqlFailover>(), record.name_any(), PatchParams::default());
+        let patch = Patch::Merge(json!({ "metadata": { "uid": record.uid(), "annotations": { key: value } } }));
+        Box::pin(call("annotate a MysqlFailover", api.patch_metadata(&name, &params, &patch))).await.map(drop)
+    }
+
     async fn patch_claim(&self, number: u32, mut patch: Value) -> Result<(), CallError> {
         let Some(claim) = self.observed.claims.get(&number) else { return Ok(()) };
         patch["metadata"]["uid"] = json!(claim.uid);
@@ -365,7 +359,7 @@ impl Executor<'_> {
         match self.patch_claim(number, patch).await {
             Ok(()) => self.announce(step),
             // The operator may not read StorageClasses, so this refusal is how it learns that the class cannot expand.
-            Err(error) if error.is_forbidden() && error.to_string().contains("must support resize") => {
+            Err(error) if Denial::of(&error) == Some(Denial::NoExpansion) => {
                 fixed_size.extend(self.observed.claims.get(&number).map(|claim| claim.uid.clone()));
             }
             Err(error) => return Err(error.into()),
@@ -416,27 +410,12 @@ impl Executor<'_> {
             Step::Clone(number, donor) => (number, "Cloning", format!("cloning the data of {donor}")),
             Step::Configure(number) => (number, "Configured", "applied the changed options".to_owned()),
         };
-        let (key, instance) = (&self.cluster.key, self.cluster.instance_name(*number));
-        let event = InstanceStep { cluster: key, instance: &instance, reason, note: &note };
-        event.emit(&self.shared.metrics);
-        event.kubernetes().iter().for_each(|event| self.shared.events.cluster(key, &self.cluster.uid, event));
+        let instance = self.cluster.instance_name(*number);
+        let event = InstanceStep { cluster: &self.cluster.key, instance: &instance, reason, note: &note };
+        publish::event(self.shared, self.cluster, &event);
     }
 }
 
 fn required(revision: Option<&RevisionStatus>) -> Result<&RevisionStatus, Failure> {
     revision.ok_or_else(|| Failure::Transient("the instance has no revision".to_owned()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_quota_that_refuses_a_claim_frees_retained_claims() {
-        let failure = |cause, message: &str| Failure::from(Problem::new(cause, message));
-        assert!(failure(Cause::QuotaExceeded, "").is_storage_quota(&Step::CreateClaim(1)));
-        assert!(failure(Cause::QuotaExceeded, "").is_storage_quota(&Step::Expand(1, 1)));
-        assert!(!failure(Cause::QuotaExceeded, "Claim").is_storage_quota(&Step::CreatePod(1)));
-        assert!(!failure(Cause::RequestRejected, "Claim").is_storage_quota(&Step::CreateClaim(1)));
-    }
 }

@@ -8,13 +8,10 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{accounts::Generated, certificates, members, objects, spec::Cluster, steps::Failure};
+use super::{accounts::Generated, certificates, failure::Failure, members, objects, spec::Cluster};
 use crate::{
     controllers::{control::Managers, routing::services::leftover},
-    core::instances::{
-        cause::{Cause, Problem},
-        plan::Step,
-    },
+    core::instances::{cause::Problem, plan::Step},
     k8s::{
         apply::{apply, includes},
         deadline::call,
@@ -26,6 +23,7 @@ use crate::{
 const REFRESH: Duration = Duration::from_secs(9);
 
 /// The result of bringing the objects up to date.
+#[derive(Clone)]
 pub(super) struct Support {
     pub(super) managers: Managers,
     /// The generated accounts. `None` while the cluster also has servers that Baton does not run, whose accounts are
@@ -108,11 +106,7 @@ where
     let (api, name) = (Api::<K>::namespaced(client.clone(), &cluster.key.namespace), wanted.name_any());
     match call("read a Service or PodDisruptionBudget", api.get_opt(&name)).await? {
         Some(found) if !objects::belongs_to(found.meta(), &cluster.key.name) => {
-            let message = format!(
-                "{} {name} exists and was not created by Baton; delete it, or rename the cluster",
-                K::kind(&())
-            );
-            Err(Problem::new(Cause::NameConflict, message).into())
+            Err(objects::name_conflict(&found).into())
         }
         Some(found) if includes(&json!(found), &json!(wanted)) => Ok(()),
         _ => Ok(apply(&api, &name, "apply a Service or PodDisruptionBudget", &wanted).await.map(drop)?),
@@ -122,7 +116,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::{super::spec::tests::cluster, *};
-    use crate::testing::api_server::ApiServer;
+    use crate::{core::instances::cause::Cause, testing::api_server::ApiServer};
 
     #[tokio::test]
     async fn no_pod_mounts_a_certificate_that_baton_did_not_create() {

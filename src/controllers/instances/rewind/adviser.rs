@@ -12,7 +12,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{super::spec::Cluster, obstacle_of, obstacle_of_engine};
+use super::{
+    super::{engine_view::is_recovering, spec::Cluster, state},
+    Obstacle, obstacle_of, obstacle_of_engine,
+};
 use crate::{
     controllers::{
         control::Managers,
@@ -24,7 +27,7 @@ use crate::{
         instances::{
             protocol::{self, Phase, Report},
             rewind::{Failover, Inputs, Marked, Request, Verdict, verdict},
-            role::State,
+            state::State,
         },
         model::id::{ClusterKey, ServerAddr},
         report::reason::Reason,
@@ -45,7 +48,7 @@ const CONFIRM_MS: u64 = 2000;
 /// The inputs of a verdict that only a reconciliation has.
 #[derive(Default)]
 struct Facts {
-    obstacle: Option<&'static str>,
+    obstacle: Option<Obstacle>,
     /// The failovers whose old primaries are quarantined. The status remembers what an earlier leader has seen.
     quarantined: Vec<String>,
     /// The instances that await a verdict. The engine may not know them, or may not run.
@@ -132,13 +135,7 @@ async fn advise(
     let report = reconciled.managers.report(addr).await?;
     let (Some(server), crash) = (&report.rewind.primary, &report.rewind.crash) else { return Ok(()) };
     // The engine's state must be newer than the report.
-    let engine = match shared.registry.handle(key) {
-        Some(handle) => {
-            let state = handle.query().await.filter(|it| it.view.is_some() || it.snapshot.servers.is_empty());
-            Some(state.ok_or("the cluster's task has not probed the servers")?)
-        }
-        None => None,
-    };
+    let engine = state::of_engine(shared, key).await?;
     let (records, waited_ms) =
         (shared.registry.resources(key).objects.records, crash.as_ref().map_or(0, |it| it.waited_ms));
     let case = Case { facts: &reconciled.facts, records: &records, addr, server, waited_ms, has_just_recovered };
@@ -149,10 +146,6 @@ async fn advise(
         reconciled.managers.post::<Report>(addr, protocol::REWIND, &request).await?;
     }
     Ok(())
-}
-
-fn is_recovering(engine: &ClusterState) -> bool {
-    engine.history.unfinished.is_some() || engine.view.as_ref().is_some_and(|view| view.recovering.is_some())
 }
 
 /// One marked server.
@@ -167,10 +160,11 @@ struct Case<'a> {
 
 impl Case<'_> {
     fn verdict(&self, engine: Option<&ClusterState>) -> Verdict {
-        let obstacle = obstacle_of_engine(engine).or(self.facts.obstacle).or_else(|| self.own_obstacle(engine?));
-        let Some(engine) = engine.filter(|_| obstacle.is_none()) else {
-            return Verdict::Start(obstacle.unwrap_or_default().to_owned());
-        };
+        let Some(engine) = engine else { return Verdict::Start(Obstacle::NoPrimary.to_string()) };
+        if let Some(obstacle) = obstacle_of_engine(engine).or(self.facts.obstacle).or_else(|| self.own_obstacle(engine))
+        {
+            return Verdict::Start(obstacle.to_string());
+        }
         verdict(&Inputs {
             server: self.server,
             waited_ms: self.waited_ms,
@@ -181,12 +175,12 @@ impl Case<'_> {
         })
     }
 
-    fn own_obstacle(&self, engine: &ClusterState) -> Option<&'static str> {
+    fn own_obstacle(&self, engine: &ClusterState) -> Option<Obstacle> {
         let is_quarantined = engine.history.last.as_ref().is_some_and(|it| self.facts.quarantined.contains(&it.record));
-        let reason = is_quarantined.then_some("it has committed transactions that the primary lacks");
+        let reason = is_quarantined.then_some(Obstacle::Quarantined);
         // The engine has the spec before a slow reconciliation has updated the facts.
-        let reason = reason.or((!engine.policy.instances.rewinds).then_some("the spec no longer allows a rewind"));
-        reason.or(engine.policy.exclusion_reason(self.addr))
+        let reason = reason.or((!engine.policy.instances.rewinds).then_some(Obstacle::SpecChanged));
+        reason.or(engine.policy.exclusion_reason(self.addr).map(Obstacle::Excluded))
     }
 
     fn failover(&self, engine: &ClusterState) -> Failover {
@@ -265,6 +259,6 @@ mod tests {
         assert!(!rewinds(|engine, _| engine.policy.instances.rewinds = false));
         assert!(!rewinds(|engine, _| engine.policy.maintenance = [addr("r1")].into()));
         assert!(!rewinds(|_, facts| facts.quarantined = vec!["shop-7".to_owned()]));
-        assert!(!rewinds(|_, facts| facts.obstacle = Some("spec.instances.rewind is false")));
+        assert!(!rewinds(|_, facts| facts.obstacle = Some(Obstacle::Disabled)));
     }
 }

@@ -8,10 +8,7 @@ use crate::{
     backup::standby::event_hash,
     controllers::model::is_finished,
     core::{
-        instances::{
-            role::State,
-            state::{Instance, Membership},
-        },
+        instances::state::{Instance, Membership, State},
         model::{gtid::GtidSet, id::ServerAddr},
         standby::{
             feed::is_related,
@@ -179,11 +176,9 @@ impl<'a> Inputs<'a> {
         let view = self.settled_view().filter(|_| last.is_none_or(is_finished));
         let state = &view.ok_or("a recovery is running, or the servers have not been probed")?.state;
         let all = topology::final_set(&state.snapshot, &state.policy)?;
-        let manager = self.head().and_then(|it| it.report.as_ref()).ok_or("the primary's manager does not respond")?;
-        // The manager of an earlier release reports nothing.
-        match &manager.standby {
-            Some(report) if report.may_commit => Err(OPEN_TRANSACTIONS.to_owned()),
-            Some(report) if report.executed != all => {
+        match self.head_report().ok_or("the primary's manager does not respond")? {
+            report if report.may_commit => Err(OPEN_TRANSACTIONS.to_owned()),
+            report if report.executed != all => {
                 Err("waiting for the primary's manager to report the last transactions".to_owned())
             }
             _ => Ok(all),

@@ -8,7 +8,7 @@ use secrecy::ExposeSecret;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::super::{spec::Cluster, steps::Failure};
+use super::super::{failure::Failure, spec::Cluster};
 use crate::{
     backup::{
         standby as message,
