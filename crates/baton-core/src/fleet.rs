@@ -8,10 +8,9 @@ mod row;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::row::object_name;
 pub use self::{
     reader::{Reader, TooManyRows},
-    row::{COLUMNS, column},
+    row::{COLUMNS, column, object_name},
 };
 use super::{
     model::{id::ServerAddr, time::Mono},
@@ -46,8 +45,14 @@ pub struct Listed {
     pub name: String,
     /// DNS domain of the cluster.
     pub domain: Option<String>,
+    /// The domains after the first in alphabetical order.
+    pub other_domains: Vec<String>,
     /// The cluster's servers in the inventory. Discovery may find more.
     pub servers: Vec<Seed>,
+    /// The values of the columns that the template uses, by column.
+    pub variables: BTreeMap<String, String>,
+    /// The column `replication_address`, by server.
+    pub replication_addresses: BTreeMap<ServerAddr, String>,
 }
 
 /// The parsed content of an inventory.
@@ -63,22 +68,9 @@ pub struct Inventory {
     pub warnings: Vec<String>,
     /// The reason why the inventory is incomplete, if its source has more rows than it returned.
     pub partial: Option<String>,
-    /// The further values of the clusters that have any, by the name of their `MysqlCluster` object.
-    pub details: BTreeMap<String, Details>,
     /// The short values of the columns that the template uses, as column and value, by the name of the `MysqlCluster`
     /// object. Includes unusable rows, because a value that turns Baton off applies whatever the rest of the rows is.
     pub switches: BTreeMap<String, BTreeSet<(String, String)>>,
-}
-
-/// The values of a listed cluster that [`Listed`] has no field for.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Details {
-    /// The domains after the first in alphabetical order.
-    pub other_domains: Vec<String>,
-    /// The values of the columns that the template uses, by column.
-    pub variables: BTreeMap<String, String>,
-    /// The column `replication_address`, by server.
-    pub replication_addresses: BTreeMap<ServerAddr, String>,
 }
 
 impl Inventory {
@@ -178,16 +170,16 @@ pub fn decide_pruning(
     if held.is_some() {
         return PruneDecision { held, ..PruneDecision::default() };
     }
-    let mut farewell = PruneDecision::default();
+    let mut decision = PruneDecision::default();
     for (name, ready) in gone {
         let since = missing.get(name).copied().unwrap_or(now);
         let due = prune.after_ms.is_some_and(|after_ms| missing.contains_key(name) && now.since_ms(since) >= after_ms);
         if due && (*ready || !prune.keep_when_down) {
-            farewell.remove.insert(name.clone());
+            decision.remove.insert(name.clone());
         }
-        farewell.missing.insert(name.clone(), since);
+        decision.missing.insert(name.clone(), since);
     }
-    farewell
+    decision
 }
 
 fn held(inventory: &Inventory, gone: usize, all: usize, problem_count: usize, prune: &Prune) -> Option<String> {

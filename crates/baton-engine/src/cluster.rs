@@ -95,6 +95,8 @@ enum Completion {
 }
 
 /// The task that monitors and manages one cluster.
+#[derive(derive_more::Debug)]
+#[debug("Cluster({key:?})")]
 pub struct Cluster<W> {
     key: ClusterKey,
     /// Name under which this process appears as the executor in MysqlFailover records.
@@ -123,15 +125,6 @@ pub struct Cluster<W> {
     scheduler: PassScheduler,
     /// Cached copy of the cluster state. All readers share it until the task next wakes up for another input.
     cached_state: Option<Arc<ClusterState>>,
-}
-
-impl<W> std::fmt::Debug for Cluster<W> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cluster")
-            .field("key", &self.key)
-            .field("runner", &self.recovery.runner())
-            .finish_non_exhaustive()
-    }
 }
 
 impl<W: ClusterPorts> Cluster<W> {

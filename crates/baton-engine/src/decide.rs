@@ -20,11 +20,9 @@ use baton_core::{
         request::{self, Answer},
         switchover::Checked,
     },
-    maintain::{
-        housekeeping::{self, PlannedAction},
-        semi_sync,
-    },
+    maintain::{housekeeping, semi_sync},
     model::{
+        action::PlannedAction,
         id::ServerAddr,
         membership::Membership,
         observation::{FailureKind, Observation},
@@ -34,11 +32,7 @@ use baton_core::{
         topology::Topology,
         version::Flavor,
     },
-    report::{
-        readiness::{self, Assessment},
-        reason::Effect,
-        status::ClusterView,
-    },
+    report::{readiness, reason::Effect, status::ClusterView},
     rules::{Rule, holds},
 };
 
@@ -95,17 +89,17 @@ pub fn decide(snapshot: &Snapshot, facts: &Facts<'_>) -> Decision {
     let history = &facts.history;
     let blocked = cooldown::blocked(&history.past, history.last.as_ref(), policy.failover.block_ms, failing);
     let primary = snapshot.primary.as_ref();
-    let Assessment { reason, readiness } = readiness::evaluate(snapshot, primary, policy, blocked.as_deref());
+    let readiness = readiness::assess(snapshot, primary, policy, blocked.as_deref());
     let reopening = reopen::find(snapshot, policy, &analyses, &facts.history.past, facts.opening);
     let request = facts.request.filter(|_| facts.history.unfinished.is_none());
     let answer = request.map(|(request, open_ms)| request::answer(request, open_ms, snapshot, policy, &analyses));
     let (answer, postponed_checks) = match answer {
-        Some(Answer::PutOff(checked)) => (None, Some(checked)),
+        Some(Answer::Postponed(checked)) => (None, Some(checked)),
         answer => (answer.filter(|answer| *answer != Answer::Wait), None),
     };
     let next = match answer {
         Some(answer) => Next::Answer(answer),
-        None => next(snapshot, facts, &analyses, reason.effect(), reopening.as_ref()),
+        None => next(snapshot, facts, &analyses, readiness.reason.effect(), reopening.as_ref()),
     };
     let no_action = matches!(&next, Next::Duties(duties) if duties.is_empty());
     let is_settled = no_action && semi_sync::hurry_ms(snapshot, policy).is_none();
@@ -199,7 +193,7 @@ pub fn primary(snapshot: &Snapshot, policy: &Policy, history: &History) -> Optio
     let replaced_by_newest =
         newest.is_some_and(|last| last.old_primary == *old && last.new_primary.as_ref() == Some(new));
     let replaced = replaced_by_newest || history.replaced(old) && !took_part_in_epoch(snapshot, old, new, newest);
-    let answering = snapshot.servers.get(new).and_then(|state| state.answering());
+    let answering = snapshot.answering(new);
     let follows = |seen: &Observation| seen.channels.iter().any(|channel| snapshot.source_of(channel) == Some(old));
     let is_released = newest.zip(snapshot.last(old)).is_some_and(|(last, seen)| last.releases(seen, policy));
     let stays = replaced && !is_released && !answering.is_some_and(follows) && holds(Rule::ReplacedStays);
@@ -274,13 +268,12 @@ mod tests {
     use super::*;
     use crate::facts::Desired;
     use baton_core::{
-        failover::{
-            candidate,
-            cooldown::Past,
+        failover::{candidate, cooldown::Past, recovery::Phase},
+        model::{
             hook::{Event, HookSpec},
-            recovery::Phase,
+            id::Epoch,
+            policy::Policy,
         },
-        model::{id::Epoch, policy::Policy},
         testing::{
             record::recovery,
             snapshot::{Cluster, addr, policy, transactions},
@@ -330,7 +323,7 @@ mod tests {
             shown(&cluster, &desired, &History::default()).readiness
         };
         let refuses = readiness(Event::PreFailover, Some("a shell would run it"));
-        assert_eq!((refuses.ready, refuses.reason), (false, "HookRefuses"));
+        assert_eq!((refuses.ready, refuses.reason.name()), (false, "HookRefuses"));
         assert_eq!(
             refuses.message,
             "the PreFailover hook ask cannot run, and its failure aborts every failover: a shell would run it"

@@ -32,6 +32,8 @@ const FIRST_PROBE_MS: u64 = 2000;
 const TICK_MS: u64 = 10;
 
 /// Executor of one recovery in a Job.
+#[derive(derive_more::Debug)]
+#[debug("JobExecutor({executor})")]
 pub struct JobExecutor<W> {
     ports: Arc<W>,
     policy: Policy,
@@ -39,12 +41,6 @@ pub struct JobExecutor<W> {
     probes: mpsc::Receiver<(ServerAddr, ProbeResult)>,
     watching: watch::Sender<ClusterProbeSchedule>,
     snapshot: Snapshot,
-}
-
-impl<W> std::fmt::Debug for JobExecutor<W> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Carrier").field("executor", &self.executor).finish_non_exhaustive()
-    }
 }
 
 impl<W: ClusterPorts> JobExecutor<W> {

@@ -132,7 +132,7 @@ fn render(decision: &Decision) -> Vec<String> {
     let primary = view.primary.as_ref().map_or("unknown".to_owned(), ToString::to_string);
     let mut lines = vec![format!("the primary is {primary}")];
     lines.extend(view.analyses.iter().map(|found| format!("{} of {}", found.code, found.server)));
-    lines.push(format!("failover: {}: {}", view.readiness.reason, view.readiness.message));
+    lines.push(format!("failover: {}: {}", view.readiness.reason.name(), view.readiness.message));
     let candidates = view.readiness.candidates.iter();
     lines.extend(candidates.map(|one| format!("candidate {}: {:?}: {}", one.server, one.verdict, one.reason)));
     match next {
@@ -158,13 +158,13 @@ fn render(decision: &Decision) -> Vec<String> {
 mod tests {
     use super::*;
     use baton_core::{
-        model::observation::FailureKind,
+        model::{observation::FailureKind, policy::patterns::Compiler},
         testing::snapshot::{Cluster, addr, policy},
     };
 
     fn recording(cluster: &Cluster) -> Recording {
         let (snapshot, mut policy, history) = (cluster.snapshot.clone(), policy(), History::default());
-        policy.discovery.ignore = vec![regex::Regex::new("^r9").unwrap()];
+        policy.discovery.ignore = vec![Compiler::default().compile("^r9").unwrap()];
         let view = decide_without_requests(&policy, &history, (Epoch(3), None), snapshot.clone()).1.view;
         Recording::of(ClusterState::new(snapshot, policy, history, Some(view)), "0.1.0").unwrap()
     }

@@ -7,11 +7,10 @@ use crate::facts::Facts;
 use baton_core::{
     diagnose::analysis::Analysis,
     maintain::{
-        housekeeping::PlannedAction,
         relocation::{self, Fate, Plan, Tried, cooldown},
         repair,
     },
-    model::{id::ServerAddr, policy::Mode, snapshot::Snapshot, topology::Topology},
+    model::{action::PlannedAction, id::ServerAddr, policy::Mode, snapshot::Snapshot, topology::Topology},
 };
 
 /// Planned relocations and replica repairs.
@@ -39,7 +38,7 @@ pub(super) fn plan_repairs(
     urgent: bool,
 ) -> RepairPlan {
     let policy = &facts.desired.policy;
-    let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr)?.answering());
+    let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.answering(addr));
     let free = !urgent && !policy.paused && primary.is_some();
     let mut repair_plan = RepairPlan { free, ..RepairPlan::default() };
     for analysis in analyses.iter().filter(|analysis| relocation::called_for(snapshot, analysis)) {

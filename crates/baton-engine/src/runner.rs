@@ -39,15 +39,6 @@ pub(crate) struct Runner<W> {
     forbidden: Arc<AtomicBool>,
 }
 
-impl<W> std::fmt::Debug for Runner<W> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Runner")
-            .field("phase", &self.machine.record().phase)
-            .field("in_flight", &self.in_flight.len())
-            .finish()
-    }
-}
-
 /// Error returned when leadership is no longer guaranteed. The next leader resumes the recovery from its MysqlFailover
 /// record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -7,12 +7,13 @@ use crate::{
 };
 use baton_core::{
     failover::request::Answer,
-    model::snapshot::Snapshot,
+    model::{snapshot::Snapshot, standby::Mode},
     report::{
         readiness::Readiness,
+        reason::Reason,
         status::{ClusterView, ConditionValue, Writer},
     },
-    standby::topology::{self, Mode},
+    standby::topology,
 };
 
 const STANDBY: &str = ClusterView::STANDBY;
@@ -42,7 +43,7 @@ pub(crate) fn restrict(mut decision: Decision, snapshot: &Snapshot, facts: &Fact
 }
 
 fn describe(view: &mut ClusterView, snapshot: &Snapshot, facts: &Facts<'_>) {
-    let responds = |addr| snapshot.servers.get(addr).is_some_and(|state| state.answering().is_some());
+    let responds = |addr| snapshot.answering(addr).is_some();
     let head = snapshot.primary.as_ref().filter(|addr| responds(addr));
     let others =
         snapshot.servers.keys().filter(|addr| snapshot.primary.as_ref() != Some(addr) && responds(addr)).count();
@@ -57,8 +58,8 @@ fn describe(view: &mut ClusterView, snapshot: &Snapshot, facts: &Facts<'_>) {
         None => ConditionValue::new(Some(false), STANDBY, "the head of the standby does not respond"),
     };
     let (ready, reason, message) = match others {
-        0 => (false, "NoCandidate", "no other instance can follow the source"),
-        _ => (true, STANDBY, "another instance can follow the source"),
+        0 => (false, Reason::NoCandidate, "no other instance can follow the source"),
+        _ => (true, Reason::Standby, "another instance can follow the source"),
     };
     let (message, lost, would_promote, candidates) = (message.to_owned(), None, None, Vec::new());
     view.readiness = Readiness { ready, reason, message, lost, would_promote, candidates };

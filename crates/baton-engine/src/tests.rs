@@ -18,12 +18,10 @@ use super::{
     probe_schedule::ClusterProbeSchedule,
 };
 use baton_core::{
-    failover::{
-        hook,
-        recovery::{JobReservation, Phase, Recovery},
-    },
+    failover::recovery::{JobReservation, Phase, Recovery},
     model::{
         action::Action,
+        hook,
         id::{ClusterKey, Epoch, ServerAddr},
         membership::Membership,
         observation::{Downstream, Failure, FailureKind, Observation, ProbeResult},

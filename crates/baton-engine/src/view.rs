@@ -18,8 +18,9 @@ use baton_core::{
     model::{
         durability::Durability,
         id::{self, ServerAddr},
-        observation::{Channel, Failure, FailureKind, Observation, Receiver},
+        observation::{Channel, Failure, FailureKind, Observation},
         policy::{Policy, PromotionRule},
+        quarantine::Quarantined,
         snapshot::{Reach, ServerState, Snapshot},
         topology::Topology,
     },
@@ -28,7 +29,7 @@ use baton_core::{
         readiness::Readiness,
         reason::Reason,
         receiver_errors,
-        status::{AnalysisView, ClusterView, ConditionValue, Quarantined, Reachability, ServerView},
+        status::{AnalysisView, ClusterView, ConditionValue, Reachability, ServerView},
         warnings::warnings,
     },
     rules::{Rule, holds},
@@ -308,15 +309,14 @@ fn is_not_replicating(snapshot: &Snapshot, addr: &ServerAddr, state: &ServerStat
 }
 
 fn replicates(seen: &Observation) -> bool {
-    let runs = |channel: &Channel| channel.receiver == Receiver::Running && channel.applier_running;
-    !seen.channels.is_empty() && seen.channels.iter().all(runs)
+    !seen.channels.is_empty() && seen.channels.iter().all(Channel::replicates)
 }
 
 /// Returns the condition `Durable` for semi-sync that Baton does not manage.
 fn durable(snapshot: &Snapshot, primary: Option<&ServerAddr>, analyses: &[Analysis]) -> ConditionValue {
     let durability = primary.map(|addr| Durability::found(snapshot, addr)).unwrap_or_default();
     let found = |code| analyses.iter().any(|analysis| analysis.code == code);
-    let source = primary.and_then(|addr| snapshot.servers.get(addr)?.answering()?.semi_sync.source.as_ref());
+    let source = primary.and_then(|addr| snapshot.answering(addr)?.semi_sync.source.as_ref());
     match (durability.wait_count, durability.lossless) {
         (0, _) => ConditionValue::new(
             Some(false),

@@ -15,6 +15,7 @@ use baton_core::{
     maintain::relocation,
     model::{
         gtid::GtidSet,
+        hook::Event,
         id::{Epoch, ServerAddr},
         policy::Policy,
         snapshot::Snapshot,
@@ -127,8 +128,8 @@ impl WhatIf<'_> {
             return predict("Recovering", message);
         }
         let analysis = match &self.decided.next {
-            _ if !readiness.begins() && !Reason::NotProven.is(readiness.reason) => {
-                return predict(readiness.reason, readiness.message.clone());
+            _ if !readiness.begins() && readiness.reason != Reason::NotProven => {
+                return predict(readiness.reason.name(), readiness.message.clone());
             }
             Next::Failover(analysis) => analysis,
             _ if self.view.is_standby() => return predict(Reason::NotProven.name(), readiness.message.clone()),
@@ -138,12 +139,12 @@ impl WhatIf<'_> {
         match dry_run::predict_promotion(&self.after, policy, cause(analysis), epoch) {
             Ok((promoted, set)) => FailurePrediction {
                 does: PredictedAction::FailsOver,
-                lost: readiness.lost().map(str::to_owned),
+                lost: readiness.lost.clone(),
                 replicas: self.replica_outcomes(&promoted, &set),
                 hooks: self.hooks(FailedRole::Primary, analysis),
                 notes: self.privilege_notes().into_iter().chain(self.cooldown_note()).collect(),
                 would_promote: Some(promoted),
-                ..predict(readiness.reason, readiness.message.clone())
+                ..predict(readiness.reason.name(), readiness.message.clone())
             },
             Err(reason) => {
                 predict("Waits", format!("a failover would start but then wait, with no writable primary; {reason}"))
@@ -169,7 +170,7 @@ impl WhatIf<'_> {
 
     /// Predicts what would happen to each replica of the primary, except the promoted one.
     fn replica_outcomes(&self, promoted: &ServerAddr, set: &GtidSet) -> Vec<Fate> {
-        let answering = |addr: &ServerAddr| self.after.servers.get(addr).and_then(|state| state.answering());
+        let answering = |addr: &ServerAddr| self.after.answering(addr);
         let fate = |addr: &ServerAddr| match (answering(addr), answering(promoted)) {
             _ if let Some(reason) = self.cluster_state.policy.exclusion_reason(addr) => {
                 format!("would not be changed: {reason}")
@@ -187,7 +188,7 @@ impl WhatIf<'_> {
     fn hooks(&self, part: FailedRole, analysis: &Analysis) -> Vec<PredictedHook> {
         let wanted = &self.cluster_state.policy.hooks;
         let runs = hook::plan(wanted, part, &cause(analysis)).into_iter();
-        let runs = runs.filter(|run| run.on != hook::Event::PostUnsuccessfulFailover);
+        let runs = runs.filter(|run| run.on != Event::PostUnsuccessfulFailover);
         runs.map(|run| PredictedHook { may_refuse: hook::gates(wanted, &run), hook: run.hook, on: run.on }).collect()
     }
 
@@ -196,7 +197,7 @@ impl WhatIf<'_> {
     fn cooldown_note(&self) -> Option<String> {
         let now = &self.view.readiness;
         let message = &now.message;
-        Reason::Blocked.is(now.reason).then(|| {
+        (now.reason == Reason::Blocked).then(|| {
             format!("if the host stopped responding instead, the cooldown would block the failover: {message}")
         })
     }

@@ -33,17 +33,14 @@ pub use self::{
     restart::receivers_to_restart,
     source_test::source_tests,
 };
-use crate::{
-    model::{
-        id::ServerAddr,
-        observation::{Channel, Observation, Receiver},
-        policy::Policy,
-        snapshot::{ServerState, Snapshot},
-        time::Mono,
-        topology::Topology,
-    },
-    report::status::Role,
-    standby::topology::Mode,
+use crate::model::{
+    id::ServerAddr,
+    observation::{Channel, Observation},
+    policy::Policy,
+    snapshot::{ServerState, Snapshot},
+    standby::Mode,
+    time::Mono,
+    topology::{Role, Topology},
 };
 
 /// One diagnosed problem.
@@ -101,7 +98,7 @@ impl<'a> Context<'a> {
     }
 
     fn answering(&self, addr: &ServerAddr) -> Option<&'a Observation> {
-        self.snapshot.servers.get(addr)?.answering()
+        self.snapshot.answering(addr)
     }
 
     /// Returns the channels of the observed server that replicate from `source`.
@@ -194,9 +191,4 @@ fn fit_to_role(analysis: &mut Analysis, policy: &Policy) -> bool {
     }
     analysis.act = Act::Nothing;
     analysis.code.roles() == Roles::Any
-}
-
-/// Returns whether the receiver and the applier of a channel both run.
-fn replicates(channel: &Channel) -> bool {
-    channel.receiver == Receiver::Running && channel.applier_running
 }

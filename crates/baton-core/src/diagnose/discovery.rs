@@ -111,7 +111,8 @@ pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
     let excluded = |addr: &ServerAddr| is_excluded_unseen(snapshot, policy, addr);
     // Most discovered servers stay, so filter first and derive the topology only if a server might leave.
     let may_leave = |(addr, state): &(&ServerAddr, &ServerState)| {
-        let unresponsive = state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
+        let unresponsive =
+            state.unresponsive_since.is_some_and(|since| snapshot.at.since_ms(since) >= FORGET_UNSEEN_MS);
         !policy.servers.contains_key(*addr)
             && (state.named || unresponsive || state.last.is_none() || duplicate(addr) || excluded(addr))
     };
@@ -139,7 +140,7 @@ pub fn forgotten(snapshot: &Snapshot, policy: &Policy) -> Vec<ServerAddr> {
 /// to be removed. This applies if the primary used semi-sync that Baton does not manage, so that no semi-sync
 /// membership is persisted. Returns false if another server has already replaced the primary.
 fn may_hold_only_copy(snapshot: &Snapshot, topology: &Topology) -> bool {
-    let responds = |addr: &ServerAddr| snapshot.servers.get(addr).is_some_and(|state| state.answering().is_some());
+    let responds = |addr: &ServerAddr| snapshot.answering(addr).is_some();
     let Some(primary) = snapshot.primary.as_ref().filter(|primary| !responds(primary)) else { return false };
     let followed = |rival: &ServerAddr| topology.replicas(rival).next().is_some();
     let replaced = topology.rivals.iter().any(followed) && !topology.replicas(primary).any(responds);
@@ -184,7 +185,7 @@ fn vanished(snapshot: &Snapshot, policy: &Policy, topology: &Topology, addr: &Se
     let retain_ms = if unseen && primary_responds && !acks() { FORGET_UNSEEN_MS } else { FORGET_MS };
     let no_server = state.is_binlog_reader() || unseen && !acks() && has_wrong_port(snapshot, policy, addr);
     let retain_ms = if no_server && primary_responds { 0 } else { retain_ms };
-    let long = failing && state.mute_since.is_some_and(|since| snapshot.at.since_ms(since) >= retain_ms);
+    let long = failing && state.unresponsive_since.is_some_and(|since| snapshot.at.since_ms(since) >= retain_ms);
     (unnamed || long) && alone && !follows && !is_primary
 }
 

@@ -21,10 +21,10 @@ use crate::{
         gtid::GtidSet,
         id::ServerAddr,
         observation::Observation,
+        quarantine::{Acknowledged, Quarantined},
         snapshot::{ServerState, Snapshot, extra},
         version::Flavor,
     },
-    report::status::{Acknowledged, Quarantined},
     rules::{Rule, holds},
 };
 

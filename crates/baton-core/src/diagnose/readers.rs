@@ -3,15 +3,13 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use crate::{
-    model::{
-        id::ServerAddr,
-        observation::{Channel, FailureKind, Observation, Receiver},
-        policy::{InstanceRole, Policy},
-        snapshot::{Reach, ServerState, Snapshot},
-        topology::Topology,
-    },
-    report::status::{Quarantined, Role},
+use crate::model::{
+    id::ServerAddr,
+    observation::{Channel, FailureKind, Observation, Receiver},
+    policy::{InstanceRole, Policy},
+    quarantine::Quarantined,
+    snapshot::{Reach, ServerState, Snapshot},
+    topology::{Role, Topology},
 };
 
 /// Fraction of the lag limit that a replica's lag must fall to before the replica serves reads again.
@@ -52,7 +50,7 @@ impl ReaderInputs<'_> {
     }
 
     fn answering(&self, addr: &ServerAddr) -> Option<&Observation> {
-        self.snapshot.servers.get(addr)?.answering()
+        self.snapshot.answering(addr)
     }
 
     fn primary_responds(&self) -> bool {
@@ -161,8 +159,7 @@ fn lag_s(seen: &Observation) -> Option<f64> {
 mod tests {
     use super::*;
     use crate::{
-        model::policy::Reading,
-        report::status::Acknowledged,
+        model::{policy::Reading, quarantine::Acknowledged},
         testing::snapshot::{Cluster, addr, policy, transactions},
     };
 

@@ -14,7 +14,6 @@ use crate::{
 /// The time-limited right of a Job to execute the recovery in a `MysqlFailover` record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExecutorLease {
-    timing: Timing,
     until: Option<Mono>,
 }
 
@@ -22,14 +21,12 @@ impl ExecutorLease {
     /// Creates the executor lease after a Job has claimed a `MysqlFailover` record. The write was sent at `started` and
     /// answered at `now`.
     pub fn claimed(timing: Timing, started: Mono, now: Mono) -> Self {
-        let mut right = Self { timing, until: None };
-        right.until = right.valid_until(started).filter(|until| *until > now);
-        right
+        Self { until: Some(Self::valid_until(timing, started)).filter(|until| *until > now) }
     }
 
-    fn valid_until(&self, started: Mono) -> Option<Mono> {
-        let from = if holds(Rule::ClaimValidity) { started } else { started.plus_ms(self.timing.lease_ms()) };
-        Some(from.plus_ms(self.timing.deadline_ms()))
+    fn valid_until(timing: Timing, started: Mono) -> Mono {
+        let from = if holds(Rule::ClaimValidity) { started } else { started.plus_ms(timing.lease_ms()) };
+        from.plus_ms(timing.deadline_ms())
     }
 
     /// Returns the time until which this Job is the only executor of the recovery, or `None` if its executor lease has
@@ -39,16 +36,10 @@ impl ExecutorLease {
     }
 
     /// Extends the executor lease after a renewal that was sent at `started` and answered at `now`, unless it has
-    /// already expired.
-    pub fn renewed(&mut self, started: Mono, now: Mono) {
-        self.until = self.until.filter(|until| now < *until).and_then(|_| self.valid_until(started));
+    /// already expired. `timing` has the lease duration that the renewal has stored.
+    pub fn renewed(&mut self, timing: Timing, started: Mono, now: Mono) {
+        self.until = self.until.filter(|until| now < *until).map(|_| Self::valid_until(timing, started));
         self.pass(now);
-    }
-
-    /// Like [`Self::renewed`], for a renewal that has stored the longer lease duration of `timing`.
-    pub fn renewed_with(&mut self, timing: Timing, started: Mono, now: Mono) {
-        self.timing = timing;
-        self.renewed(started, now);
     }
 
     /// Ends the executor lease because another executor has taken over the `MysqlFailover` record.
@@ -77,7 +68,7 @@ mod tests {
     fn executor_lease_counts_from_the_request_and_ends_before_takeover() {
         let mut right = ExecutorLease::claimed(Timing::FAST, Mono(1000), Mono(1100));
         assert_eq!(right.until(), Some(Mono(3000)));
-        right.renewed(Mono(1500), Mono(1600));
+        right.renewed(Timing::FAST, Mono(1500), Mono(1600));
         assert_eq!(right.until(), Some(Mono(3500)));
         // A leader that saw the renewal of 1500 immediately takes over at 4500.
         assert!(right.until() < Some(Mono(1500).plus_ms(Timing::FAST.lease_ms())));
@@ -87,11 +78,11 @@ mod tests {
     #[test]
     fn ended_executor_lease_is_never_renewed() {
         let mut late = ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(10));
-        late.renewed(Mono(1900), Mono(2000));
+        late.renewed(Timing::FAST, Mono(1900), Mono(2000));
         assert_eq!(late.until(), None, "the response arrived after the lease expired");
         let mut lost = ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(10));
         lost.lost();
-        lost.renewed(Mono(20), Mono(30));
+        lost.renewed(Timing::FAST, Mono(20), Mono(30));
         assert_eq!(lost.until(), None);
         assert_eq!(
             ExecutorLease::claimed(Timing::FAST, Mono(0), Mono(2000)).until(),

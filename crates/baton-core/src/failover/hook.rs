@@ -4,12 +4,13 @@
 //! recovery's record (its `MysqlFailover`). A hook that is added later therefore does not run for earlier events, and
 //! the next leader knows which runs are outstanding.
 
-pub mod spec;
 pub mod text;
 pub mod variables;
 
 use super::recovery::{Cause, FailedRole, Phase, Recovery};
-pub use spec::{Event, HookSpec, Run};
+pub use crate::model::hook::Event; // MOVED
+pub use crate::model::hook::HookSpec; // MOVED
+pub use crate::model::hook::Run; // MOVED
 
 /// Header sent with HTTP requests whose target a user configured, such as HTTP hooks. Baton's own API trusts requests
 /// from the local host, so it rejects any request with this header. Otherwise a user who may edit a `MysqlCluster`

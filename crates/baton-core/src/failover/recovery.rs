@@ -40,13 +40,9 @@ mod semi_sync;
 mod switchover;
 mod timings;
 
-/// Handoff of a recovery from the leader to a Job.
-pub mod leave {
-    pub use super::job::When;
-}
-
 pub use backlog::LAG_MAX_MS;
 pub use blocked::{blocked_reason, without_remedy};
+pub use job::When;
 pub use kind::RecoveryKind;
 pub use persist::Stored;
 pub use protection::Outdated;
@@ -56,11 +52,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{guided::Consent, hook::spec::Run};
+use super::guided::Consent;
 use crate::model::{
     action::{Action, ActionError},
     durability::Durability,
     gtid::GtidSet,
+    hook::Run,
     id::{Epoch, ServerAddr},
 };
 

@@ -63,7 +63,7 @@ pub enum Answer {
     Wait,
     /// The switchover's pre-checks fail now but may pass later. Other failover and switchover requests go first in the
     /// meantime.
-    PutOff(Box<Checked>),
+    Postponed(Box<Checked>),
     /// Refuse the failover or switchover, for this reason.
     Refuse(String),
     /// Start the failover.
@@ -91,7 +91,7 @@ pub fn answer(request: &Request, open_ms: u64, snapshot: &Snapshot, policy: &Pol
             Some(checked) if checked.servers().is_some() || open_ms >= options.patience_ms => {
                 Answer::SwitchOver(Box::new(checked))
             }
-            Some(checked) => Answer::PutOff(Box::new(Checked { waits: true, ..checked })),
+            Some(checked) => Answer::Postponed(Box::new(Checked { waits: true, ..checked })),
         };
     }
     match refusal(request, snapshot) {
@@ -156,7 +156,7 @@ pub fn not_gone(gone: &[ServerAddr], snapshot: &Snapshot) -> Option<String> {
 /// Checks the replicas of a server that was declared gone. Refuses the failover if one still receives from that server,
 /// and waits if the probes are not conclusive yet.
 pub(super) fn contact_objection(gone: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Answer> {
-    let since = snapshot.servers.get(gone)?.mute_since?;
+    let since = snapshot.servers.get(gone)?.unresponsive_since?;
     let answer = |(replica, state): (&ServerAddr, &ServerState)| {
         let seen = state.answering()?;
         let mut running = seen.channels.iter().filter(|channel| channel.receiver == Receiver::Running);
@@ -182,7 +182,7 @@ fn evaluate(
     analyses: &[Analysis],
     old: ServerAddr,
 ) -> Answer {
-    let responds = snapshot.servers.get(&old).is_some_and(|state| state.answering().is_some());
+    let responds = snapshot.answering(&old).is_some();
     if request.gone.contains(&old)
         && let Some(answer) = contact_objection(&old, snapshot, policy)
     {

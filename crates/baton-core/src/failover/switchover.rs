@@ -18,7 +18,7 @@ use crate::{
         action::Action,
         durability::Durability,
         id::ServerAddr,
-        observation::{Administrators, Channel, Holder, Observation, Receiver},
+        observation::{Administrators, Channel, Holder, Observation},
         policy::{DataLoss, Mode, Policy},
         snapshot::{Reach, ServerState, Snapshot},
         version::Flavor,
@@ -134,7 +134,7 @@ pub fn check(wanted: Option<&ServerAddr>, snapshot: &Snapshot, policy: &Policy) 
 /// the primary. Returns `None` if `wanted` is not such an indirect replica.
 pub(crate) fn check_moved(wanted: &ServerAddr, snapshot: &Snapshot, policy: &Policy) -> Option<Checked> {
     let from = snapshot.primary.as_ref().filter(|from| *from != wanted)?;
-    let [channel] = snapshot.servers.get(wanted)?.answering()?.channels.as_slice() else { return None };
+    let [channel] = snapshot.answering(wanted)?.channels.as_slice() else { return None };
     let above = snapshot.source_of(channel).filter(|above| *above != from && snapshot.leads_to(above, from))?;
     let mut moved = snapshot.clone();
     for channel in &mut moved.servers.get_mut(wanted)?.last.as_mut()?.channels {
@@ -259,7 +259,7 @@ fn fit(snapshot: &Snapshot, policy: &Policy, from: &ServerAddr, to: &ServerAddr)
     let state = snapshot.servers.get(to)?;
     let seen = state.answering()?;
     let channel = seen.channels.iter().find(|channel| snapshot.source_of(channel) == Some(from))?;
-    let runs = channel.receiver == Receiver::Running && channel.applier_running;
+    let runs = channel.replicates();
     let replicates = match runs {
         true => Ok(format!("{to} replicates from {from}")),
         false => Err(format!("replication on {to} is not running")),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Details, Inventory, Listed, Problems, ROWS_MAX, Seed,
+    Inventory, Listed, Problems, ROWS_MAX, Seed,
     row::{self, COLUMNS, Cells, Entry, excerpt},
 };
 use crate::{
@@ -24,13 +24,24 @@ const SWITCH_LEN_MAX: usize = "DetectOnly".len();
 pub struct TooManyRows;
 
 /// One cluster, merged from the inventory rows read so far.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Cluster {
     name: String,
     /// The domains as written, by their canonical form.
     domains: BTreeMap<String, String>,
-    details: Details,
     servers: BTreeMap<ServerAddr, Seed>,
+    variables: BTreeMap<String, String>,
+    replication_addresses: BTreeMap<ServerAddr, String>,
+}
+
+impl Cluster {
+    fn finish(self) -> Listed {
+        let Self { name, domains, servers, variables, replication_addresses } = self;
+        let mut domains = domains.into_values();
+        let (domain, other_domains) = (domains.next(), domains.collect());
+        let servers = servers.into_values().collect();
+        Listed { name, domain, other_domains, servers, variables, replication_addresses }
+    }
 }
 
 /// An inventory that is being read. The resulting clusters do not depend on the order of the rows.
@@ -116,16 +127,7 @@ impl Reader {
     /// Returns the inventory, without the clusters that have an unusable row.
     pub fn finish(self) -> Inventory {
         let valid = self.clusters.into_iter().filter(|(object, _)| !self.invalid.contains(object));
-        let (mut clusters, mut all_details) = (BTreeMap::new(), BTreeMap::new());
-        for (object, Cluster { name, domains, details, servers }) in valid {
-            let mut domains = domains.into_values();
-            clusters.insert(
-                object.clone(),
-                Listed { name, domain: domains.next(), servers: servers.into_values().collect() },
-            );
-            let details = Details { other_domains: domains.collect(), ..details };
-            all_details.extend((details != Details::default()).then_some((object, details)));
-        }
+        let clusters = valid.map(|(object, cluster)| (object, cluster.finish())).collect();
         let warning = (!self.ignored.is_empty()).then(|| {
             let names: Vec<_> = self.ignored.iter().take(IGNORED_MAX).map(String::as_str).collect();
             let more = if self.ignored.len() > IGNORED_MAX { " and more" } else { "" };
@@ -133,7 +135,6 @@ impl Reader {
         });
         Inventory {
             clusters,
-            details: all_details,
             switches: self.switches,
             problems: self.problems.first,
             more_problems: self.problems.more,
@@ -157,12 +158,7 @@ impl Reader {
             self.invalid.insert(owner.clone());
             return Err(format!("{} is also listed for the cluster {owner}", seed.addr));
         }
-        let new = || Cluster {
-            name: name.clone(),
-            domains: BTreeMap::new(),
-            details: Details::default(),
-            servers: BTreeMap::new(),
-        };
+        let new = || Cluster { name: name.clone(), ..Cluster::default() };
         let cluster = self.clusters.entry(object.clone()).or_insert_with(new);
         if cluster.name != name {
             return Err(format!("the names {} and {name} would both become the MysqlCluster {object}", cluster.name));
@@ -174,14 +170,10 @@ impl Reader {
             }
         }
         for column in variables {
-            agree(column, cluster.details.variables.entry(column.clone()).or_default(), row::value(cells, column)?)?;
+            agree(column, cluster.variables.entry(column.clone()).or_default(), row::value(cells, column)?)?;
         }
         if let address @ Some(_) = row::value(cells, REPLICATION_ADDRESS)? {
-            agree(
-                REPLICATION_ADDRESS,
-                cluster.details.replication_addresses.entry(seed.addr.clone()).or_default(),
-                address,
-            )?;
+            agree(REPLICATION_ADDRESS, cluster.replication_addresses.entry(seed.addr.clone()).or_default(), address)?;
         }
         let known = cluster.servers.entry(seed.addr.clone()).or_insert_with(|| seed.clone());
         merge_value("zone", &mut known.zone, seed.zone)?;

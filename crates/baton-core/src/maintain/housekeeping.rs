@@ -27,15 +27,20 @@ use self::{
 };
 pub(crate) use self::{instances::may_be_replaced, rejoined::has_rejoined};
 use super::semi_sync;
-pub use crate::model::action::PlannedAction;
 use crate::{
     failover::recovery::Recovery,
-    model::{action::Action, id::ServerAddr, observation::Observation, policy::Policy, snapshot::Snapshot},
+    model::{
+        action::{Action, PlannedAction},
+        id::ServerAddr,
+        observation::Observation,
+        policy::Policy,
+        snapshot::Snapshot,
+    },
 };
 
 /// Returns the housekeeping actions that are due now. For each server, the most urgent action comes first.
 pub fn due(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
-    let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
+    let responding = |addr| Some((addr, snapshot.answering(addr)?));
     let Some((primary_addr, primary)) = snapshot.primary.as_ref().and_then(responding) else {
         return fences(snapshot, policy, last);
     };

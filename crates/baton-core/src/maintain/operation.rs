@@ -12,14 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::goal::Context;
 pub use self::reset::Kept;
-use super::housekeeping::PlannedAction;
 use crate::{
     failover::{
         recovery::{Outcome, Recovery, StepRecord},
         seen::Seen,
     },
     model::{
-        action::{Action, ActionError},
+        action::{Action, ActionError, PlannedAction},
         id::ServerAddr,
         policy::Policy,
         snapshot::{ServerState, Snapshot},
@@ -157,7 +156,7 @@ pub fn first_step(
     policy: &Policy,
     last: Option<&Recovery>,
 ) -> Next {
-    let responding = |addr| Some((addr, snapshot.servers.get(addr)?.answering()?));
+    let responding = |addr| Some((addr, snapshot.answering(addr)?));
     let Some(primary) = snapshot.primary.as_ref().and_then(responding) else {
         return Next::Wait("the primary is unknown or does not respond".to_owned());
     };
@@ -302,7 +301,7 @@ impl OperationRun {
             }
             Ok((server, task)) => {
                 let primary = snapshot.primary.as_ref();
-                match primary.and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?))) {
+                match primary.and_then(|addr| Some((addr, snapshot.answering(addr)?))) {
                     Some(primary) => {
                         let cx = Context { snapshot, topology, policy, last, primary, server: &server };
                         cx.next(task, self).unwrap_or_else(|next| next)

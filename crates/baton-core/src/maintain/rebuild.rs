@@ -19,10 +19,10 @@ use crate::{
         id::ServerAddr,
         observation::Observation,
         policy::{OldPrimary, Policy},
+        quarantine::{Acknowledged, Quarantined},
         snapshot::extra,
         version::Flavor,
     },
-    report::status::{Acknowledged, Quarantined},
     rules::{Rule, holds},
 };
 
@@ -140,7 +140,7 @@ pub struct Facts {
 #[derive(Debug, Clone, PartialEq)]
 pub struct CloneProbe {
     /// The result of an ordinary probe of the server.
-    pub look: Observation,
+    pub observation: Observation,
     /// The properties that matter for `CLONE`.
     pub facts: Facts,
 }
@@ -204,7 +204,7 @@ pub fn plan(inputs: &DecisionInputs<'_>) -> Result<Plan, Refusal> {
     let recipient = probe_of(inputs, &entry.server)?;
     check_read_only(inputs, recipient)?;
     let promoted = check_identity(inputs, recipient)?;
-    let errant = extra(&recipient.look, &primary.look)
+    let errant = extra(&recipient.observation, &primary.observation)
         .ok_or_else(|| waits(format!("the primary was not probed after {}; retrying", entry.server)))?;
     let exported = entry
         .extra
@@ -214,7 +214,7 @@ pub fn plan(inputs: &DecisionInputs<'_>) -> Result<Plan, Refusal> {
         return Err(waits(format!("the errant transactions on {} differ from the exported set", entry.server)));
     }
     check_relay_log(recipient, primary)?;
-    if !promoted.contains(&recipient.look.executed.subtract(&errant)) {
+    if !promoted.contains(&recipient.observation.executed.subtract(&errant)) {
         return Err(Refusal::Doubt(REJOINED.to_owned()));
     }
     if recipient.facts.stopped {
@@ -238,8 +238,8 @@ pub fn plan(inputs: &DecisionInputs<'_>) -> Result<Plan, Refusal> {
     let (donor, note) = donor::choose(inputs, recipient, (primary_addr, primary))?;
     Ok(Plan {
         recipient: entry.server.clone(),
-        uuid: recipient.look.identity.uuid.clone(),
-        allowed: primary.look.executed.union(&errant),
+        uuid: recipient.observation.identity.uuid.clone(),
+        allowed: primary.observation.executed.union(&errant),
         extra: errant,
         donor: donor.clone(),
         note,
@@ -305,10 +305,10 @@ fn primary<'a>(inputs: &DecisionInputs<'a>) -> Result<(&'a ServerAddr, &'a Clone
         return Err(waits(format!("the primary {addr} is under maintenance")));
     }
     let seen = probe_of(inputs, addr)?;
-    if !writable || !seen.look.settings.writable() || !seen.look.channels.is_empty() {
+    if !writable || !seen.observation.settings.writable() || !seen.observation.channels.is_empty() {
         return Err(waits(format!("the primary {addr} is not writable, or is itself a replica")));
     }
-    let waiting = seen.look.semi_sync.source.as_ref().filter(|source| source.enabled);
+    let waiting = seen.observation.semi_sync.source.as_ref().filter(|source| source.enabled);
     if waiting.is_some_and(|source| source.clients < source.wait_count) {
         return Err(waits(format!("the primary {addr} has too few semi-sync replicas to commit")));
     }
@@ -333,9 +333,9 @@ const NOT_RESTARTED: &str =
 /// An instance always starts read-only, so this one kept running through the failover, or a user made it writable. In
 /// the first case the record still proves that its errant transactions are unconfirmed, unless a user released them.
 fn refuse_fenced(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Refusal {
-    let (look, facts) = (&recipient.look, &recipient.facts);
+    let (observation, facts) = (&recipient.observation, &recipient.facts);
     let unchanged = inputs.replaced.zip(inputs.one.extra.as_ref()).is_some_and(|((uuid, promoted), exported)| {
-        uuid == look.identity.uuid && promoted.union(exported).contains(&look.executed)
+        uuid == observation.identity.uuid && promoted.union(exported).contains(&observation.executed)
     });
     if inputs.policy.is_instance(&inputs.one.server) && unchanged && facts.set_only_by_baton && !facts.stopped {
         Refusal::Unfit(NOT_RESTARTED.to_owned())
@@ -347,7 +347,7 @@ fn refuse_fenced(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Refusal
 /// Checks that the recipient has been read-only since it started, has no waiting commits and applies nothing. Also
 /// checks that its version is unchanged and its binary log is unfiltered.
 fn check_read_only(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Result<(), Refusal> {
-    let (server, probe) = (&inputs.one.server, &recipient.look);
+    let (server, probe) = (&inputs.one.server, &recipient.observation);
     let commits_wait = probe.semi_sync.source.as_ref().is_some_and(|source| source.waiting > 0);
     let applies = probe.channels.iter().any(|channel| channel.applier_running);
     match () {
@@ -370,23 +370,23 @@ fn check_read_only(inputs: &DecisionInputs<'_>, recipient: &CloneProbe) -> Resul
 /// Checks that the recipient is the server that the failover replaced, has no replicas, and is not known under a second
 /// address. Returns the new primary's GTID set at its promotion.
 fn check_identity<'a>(inputs: &DecisionInputs<'a>, recipient: &CloneProbe) -> Result<&'a GtidSet, Refusal> {
-    let (server, uuid) = (&inputs.one.server, &recipient.look.identity.uuid);
+    let (server, uuid) = (&inputs.one.server, &recipient.observation.identity.uuid);
     let replaced = inputs.replaced.filter(|(replaced, _)| !uuid.is_empty() && replaced == uuid);
     let Some((_, promoted)) = replaced else {
         return Err(waits(format!("the MysqlFailover does not identify {server} (by server_uuid) as the old primary")));
     };
-    if let Some(replica) = recipient.look.downstream.first() {
+    if let Some(replica) = recipient.observation.downstream.first() {
         return Err(waits(format!("{} replicates from {server} or reads its binary logs", replica.host)));
     }
     for (addr, probe) in inputs.probe_results.iter().filter(|(addr, _)| **addr != inputs.one.server) {
         let Ok(seen) = probe else { continue };
-        if seen.look.identity.uuid == *uuid {
+        if seen.observation.identity.uuid == *uuid {
             return Err(waits(format!("{addr} has the same server_uuid as the server to rebuild")));
         }
         let from = |channel: &crate::model::observation::Channel| {
             channel.source.as_ref() == Some(&inputs.one.server) || channel.source_uuid.as_ref() == Some(uuid)
         };
-        if seen.look.channels.iter().any(from) {
+        if seen.observation.channels.iter().any(from) {
             return Err(waits(format!("{addr} replicates from {server}")));
         }
     }
@@ -396,8 +396,8 @@ fn check_identity<'a>(inputs: &DecisionInputs<'a>, recipient: &CloneProbe) -> Re
 /// Checks that the recipient's relay log, which a clone also discards, has no transaction beyond those executed on the
 /// recipient or the primary.
 fn check_relay_log(recipient: &CloneProbe, primary: &CloneProbe) -> Result<(), Refusal> {
-    let known = recipient.look.executed.union(&primary.look.executed);
-    let lost = recipient.look.channels.iter().any(|channel| !known.contains(&channel.received));
+    let known = recipient.observation.executed.union(&primary.observation.executed);
+    let lost = recipient.observation.channels.iter().any(|channel| !known.contains(&channel.received));
     if lost { Err(waits("the old primary's relay log has transactions that the primary lacks")) } else { Ok(()) }
 }
 

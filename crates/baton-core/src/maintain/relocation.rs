@@ -135,7 +135,7 @@ impl Plan {
 /// Plans new sources for the replicas of `lost`. The plan is empty while the primary does not respond, because that
 /// problem comes first.
 pub fn plan(snapshot: &Snapshot, topology: &Topology, policy: &Policy, lost: &ServerAddr, tried: &Tried) -> Plan {
-    let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
+    let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.answering(addr)?)));
     let Some(primary) = primary.filter(|(addr, _)| *addr != lost) else { return Plan::default() };
     // The primary itself can be a replica of a failed co-primary.
     let orphans = topology.replicas(lost).chain(&tried.astray).filter(|addr| *addr != primary.0);

@@ -23,10 +23,9 @@ use crate::{
         pods::misses,
         policy::Policy,
         snapshot::{ServerState, Snapshot, contact::no_connection},
-        topology::Topology,
+        topology::{Role, Topology},
         version::Flavor,
     },
-    report::status::Role,
 };
 
 /// The repairs that are possible now, and the reasons why others are not.
@@ -42,7 +41,7 @@ pub struct Repairs {
 pub fn find(snapshot: &Snapshot, topology: &Topology, policy: &Policy, last: Option<&Recovery>) -> Repairs {
     let mut repairs = Repairs::default();
     let primary = topology.primary.as_ref().and_then(|addr| {
-        let seen = snapshot.servers.get(addr)?.answering()?;
+        let seen = snapshot.answering(addr)?;
         seen.settings.writable().then_some((addr, seen))
     });
     let Some(primary) = primary else { return repairs };

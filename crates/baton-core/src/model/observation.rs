@@ -349,6 +349,11 @@ pub struct Channel {
 }
 
 impl Channel {
+    /// Returns whether the receiver and the applier both run.
+    pub fn replicates(&self) -> bool {
+        self.receiver == Receiver::Running && self.applier_running
+    }
+
     /// Returns whether the channel shows a sign of a live source since `before`: a heartbeat, a transaction, a changed
     /// read position or a new connection (design.md, "Deciding", 2).
     pub fn heard_since(&self, before: &Self) -> bool {

@@ -137,7 +137,7 @@ pub fn exchange(snapshot: &mut Snapshot, was: &ServerAddr, now: &ServerAddr, at:
     rename(&mut snapshot.servers, was, now);
     if let Some(state) = snapshot.servers.get_mut(now) {
         // The pod was recreated, so count it as having been down even if no probe failed.
-        state.mute_looks = state.mute_looks.max(1);
+        state.unresponsive_probes = state.unresponsive_probes.max(1);
     }
     // The probe that found the moved server also shows that the displaced server is no longer at its address.
     let failure = Failure {

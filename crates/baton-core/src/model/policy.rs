@@ -8,21 +8,18 @@ mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use self::patterns::Pattern;
 pub use self::{
     discovery::{DiscoverFrom, Discovery},
     reading::Reading,
 };
-use super::{id::ServerAddr, observation::Identity, snapshot::Snapshot, version::Version};
-use crate::{
-    failover::hook::spec::HookSpec,
-    rules::{Rule, holds},
-};
+use super::{hook::HookSpec, id::ServerAddr, observation::Identity, snapshot::Snapshot, standby, version::Version};
+use crate::rules::{Rule, holds};
 
 /// The validated configuration of one cluster.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Policy {
     /// Cluster alias, unique among the clusters that the operator manages.
     pub cluster_name: String,
@@ -79,7 +76,7 @@ pub struct InstancePolicy {
     pub replication_user: Option<String>,
     /// Set while the cluster is a standby, or is changing sides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub standby: Option<crate::standby::topology::Mode>,
+    pub standby: Option<standby::Mode>,
     /// Whether the spec allows an old primary to be rewound.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rewinds: bool,
@@ -213,14 +210,13 @@ pub enum PromotionRule {
 }
 
 /// Selects the servers that a promotion rule applies to. All fields that are set must match.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RuleMatch {
     /// Host pattern.
-    #[serde(with = "patterns::one")]
-    pub host: Option<Regex>,
+    pub host: Option<Pattern>,
     /// Pattern for any name of the server: its address, `hostname` or `report_host`, with or without the port.
-    #[serde(default, with = "patterns::one", skip_serializing_if = "Option::is_none")]
-    pub host_pattern: Option<Regex>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_pattern: Option<Pattern>,
     /// Zone.
     pub zone: Option<String>,
     /// Region.
@@ -245,7 +241,7 @@ impl RuleMatch {
 }
 
 /// Whether `pattern` matches one of the server's names. Baton often knows a server only by its IP address.
-fn has_name(pattern: &Regex, addr: &ServerAddr, identity: Option<&Identity>) -> bool {
+fn has_name(pattern: &Pattern, addr: &ServerAddr, identity: Option<&Identity>) -> bool {
     let own = identity.and_then(|identity| ServerAddr::new(&identity.hostname, addr.port()).ok());
     let reported = identity.and_then(|identity| identity.reported.as_ref());
     let mut names = [Some(addr), own.as_ref(), reported].into_iter().flatten();
@@ -273,7 +269,7 @@ pub enum RelayLog {
 }
 
 /// Rules for choosing a new primary.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Promotion {
     /// Temporary rules for individual servers. They override every other rule except `MustNot`.
     pub registered: BTreeMap<ServerAddr, PromotionRule>,

@@ -71,9 +71,11 @@ pub struct ServerState {
     pub hearing: BTreeMap<String, SourceContact>,
     /// Start of the current series of probes without a sign of life. An error that only a running server can return
     /// ends the series.
-    pub mute_since: Option<Mono>,
+    #[serde(rename = "mute_since")]
+    pub unresponsive_since: Option<Mono>,
     /// Number of consecutive probes without a sign of life.
-    pub mute_looks: u32,
+    #[serde(rename = "mute_looks")]
+    pub unresponsive_probes: u32,
     /// Time at which the server last returned from an outage. Its replication errors may date from the time when it was
     /// cut off itself.
     pub back_at: Option<Mono>,
@@ -179,7 +181,7 @@ impl ServerState {
         match probe {
             Ok(mut observation) => {
                 observation.apply_rate = ApplyRate::after(self.last.as_ref(), &observation);
-                let returned = self.mute_looks > 0;
+                let returned = self.unresponsive_probes > 0;
                 if self.last.as_ref().is_none_or(|last| shows_contact(last, &observation)) {
                     self.heard_at = Some(observation.at);
                 }
@@ -211,8 +213,8 @@ impl ServerState {
                 if failure.kind.alive() {
                     self.proved_alive(failure.at);
                 } else {
-                    self.mute_since.get_or_insert(failure.at);
-                    self.mute_looks = self.mute_looks.saturating_add(1);
+                    self.unresponsive_since.get_or_insert(failure.at);
+                    self.unresponsive_probes = self.unresponsive_probes.saturating_add(1);
                 }
                 self.failure = Some(failure);
             }
@@ -228,7 +230,7 @@ impl ServerState {
 
     /// Returns what the failed probes since the last successful one have shown.
     fn outage(&self) -> Outage {
-        match (self.mute_looks, self.timeouts) {
+        match (self.unresponsive_probes, self.timeouts) {
             (0, _) => Outage::None,
             (_, ..=TIMEOUTS_OF_A_CRASH) => Outage::Process,
             _ => Outage::Host,
@@ -267,12 +269,12 @@ impl ServerState {
     }
 
     fn proved_alive(&mut self, at: Mono) {
-        if self.mute_looks >= OUTAGE_PROBES {
+        if self.unresponsive_probes >= OUTAGE_PROBES {
             self.back_at = Some(at);
         }
         self.alive_at = Some(at);
-        self.mute_since = None;
-        self.mute_looks = 0;
+        self.unresponsive_since = None;
+        self.unresponsive_probes = 0;
     }
 
     /// Restarts the time for which the server counts as read-only at `now`.
@@ -463,6 +465,11 @@ impl Snapshot {
             ..own
         };
         self.servers.insert(addr.clone(), own);
+    }
+
+    /// Returns the server's latest observation, if the server responds.
+    pub fn answering(&self, addr: &ServerAddr) -> Option<&Observation> {
+        self.servers.get(addr)?.answering()
     }
 
     /// Returns the server's latest observation, even if the server does not respond now.

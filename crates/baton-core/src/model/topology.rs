@@ -9,12 +9,30 @@ mod ring;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use serde::{Deserialize, Serialize};
+
 use super::{
     id::ServerAddr,
     observation::{Channel, Observation},
     snapshot::Snapshot,
 };
-use crate::report::status::Role;
+
+/// A server's role in the topology.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Role {
+    /// The primary.
+    Primary,
+    /// A replica that has replicas of its own.
+    IntermediatePrimary,
+    /// One of two primaries that replicate from each other.
+    CoPrimary,
+    /// A replica.
+    Replica,
+    /// A member that replicates from no other member and is not the primary.
+    Detached,
+    /// The server has not been probed successfully yet.
+    Unknown,
+}
 
 /// One server's position in the topology.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,8 +43,6 @@ pub struct Member {
     pub sources: BTreeSet<ServerAddr>,
     /// The members that replicate directly from this server.
     pub replicas: BTreeSet<ServerAddr>,
-    /// Whether the server also replicates from a server that is not a member.
-    pub outside_source: bool,
     /// Number of replication hops from the primary. 0 for the primary, and `None` for a server that is not below it.
     pub depth: Option<u32>,
 }
@@ -132,13 +148,12 @@ impl<'a> Names<'a> {
 fn edges(snapshot: &Snapshot) -> BTreeMap<ServerAddr, Member> {
     let names = Names::of(snapshot);
     let member = |addr: &ServerAddr, seen: Option<&Observation>| {
-        let channels = || seen.into_iter().flat_map(|seen| &seen.channels);
-        let found = || channels().map(|channel| names.source(snapshot, channel));
+        let channels = seen.into_iter().flat_map(|seen| &seen.channels);
+        let found = channels.filter_map(|channel| names.source(snapshot, channel));
         Member {
             role: Role::Unknown,
-            sources: found().flatten().filter(|source| *source != addr).cloned().collect(),
+            sources: found.filter(|source| *source != addr).cloned().collect(),
             replicas: BTreeSet::new(),
-            outside_source: found().any(|source| source.is_none()),
             depth: None,
         }
     };

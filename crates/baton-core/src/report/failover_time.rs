@@ -8,7 +8,7 @@ use crate::model::{durability::Durability, id::ServerAddr, observation::Observat
 /// With semi-sync, the replicas that send the first ACKs must apply their relay logs too. They do so at the same time.
 pub fn expected_s(snapshot: &Snapshot, candidate: &ServerAddr) -> Option<u64> {
     let durability = Durability::found(snapshot, snapshot.primary.as_ref()?);
-    let apply_ms = |addr: &ServerAddr| snapshot.servers.get(addr)?.answering().map(wait_ms);
+    let apply_ms = |addr: &ServerAddr| snapshot.answering(addr).map(wait_ms);
     let mut others: Vec<_> = durability.ackers.iter().filter(|addr| *addr != candidate).filter_map(apply_ms).collect();
     others.sort_unstable();
     let acks_ms = others.into_iter().take(usize::try_from(durability.wait_count).ok()?).max().unwrap_or_default();

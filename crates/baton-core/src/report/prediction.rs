@@ -2,10 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::status::Role;
 use crate::{
-    failover::{hook::Event, recovery::CandidateRecord},
-    model::id::ServerAddr,
+    failover::recovery::CandidateRecord,
+    model::{hook::Event, id::ServerAddr, topology::Role},
 };
 
 /// The automatic action that Baton would take.

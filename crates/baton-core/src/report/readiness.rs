@@ -17,13 +17,13 @@ use super::reason::{Effect, Reason};
 use crate::{
     failover::{
         candidate::{self, Chosen, NoCandidate, SelectionInput},
-        hook::{Event, HookSpec},
         recovery::{CandidateRecord, Loss, Verdict},
     },
     maintain::semi_sync::{self, selection},
     model::{
         durability::{Durability, trusted_replicas},
         gtid::GtidSet,
+        hook::{Event, HookSpec},
         id::ServerAddr,
         observation::{Channel, Observation, Receiver},
         policy::{DataLoss, Mode, Policy},
@@ -40,8 +40,8 @@ const LAG_S: u64 = 10;
 pub struct Readiness {
     /// Whether the failover would succeed.
     pub ready: bool,
-    /// Machine-readable reason, as in a Kubernetes condition.
-    pub reason: &'static str,
+    /// The reason of the condition `FailoverReady`.
+    pub reason: Reason,
     /// Human-readable explanation.
     pub message: String,
     /// The part of `message` that describes what would be lost. `None` unless the failover would succeed.
@@ -52,24 +52,9 @@ pub struct Readiness {
     pub candidates: Vec<CandidateRecord>,
 }
 
-/// A prediction with its typed reason, on which the engine decides. [`Readiness`] has only the reason's name.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Assessment {
-    /// The reason of the prediction.
-    pub reason: Reason,
-    /// The prediction as it is reported.
-    pub readiness: Readiness,
-}
-
-impl Assessment {
-    fn no(reason: Reason, message: String, candidates: Vec<CandidateRecord>) -> Self {
-        Self { reason, readiness: Readiness::no(reason, message, candidates) }
-    }
-}
-
 impl Readiness {
     fn no(reason: Reason, message: String, candidates: Vec<CandidateRecord>) -> Self {
-        Self { ready: false, reason: reason.name(), message, lost: None, would_promote: None, candidates }
+        Self { ready: false, reason, message, lost: None, would_promote: None, candidates }
     }
 
     /// Marks the cluster as not ready for failover because no `MysqlFailover` record can be created, unless no failover
@@ -93,58 +78,38 @@ impl Readiness {
 
     /// Returns whether a failover would start. It might still have to wait before a server is promoted.
     pub fn begins(&self) -> bool {
-        self.ready || Effect::of_stored(self.reason) != Effect::Blocks
-    }
-
-    /// Whether a failover would begin and then wait before the new primary can commit.
-    pub fn waits(&self) -> bool {
-        Effect::of_stored(self.reason) == Effect::Waits
-    }
-
-    /// Returns the part of the message that describes what would be lost, or `None` if the failover would not succeed.
-    pub fn lost(&self) -> Option<&str> {
-        self.lost.as_deref()
+        self.ready || self.reason.effect() != Effect::Blocks
     }
 
     /// Returns whether the user's settings or the cooldown block an automatic failover.
     pub fn held_back(&self) -> bool {
-        self.unwanted() || Reason::Blocked.is(self.reason)
+        self.unwanted() || self.reason == Reason::Blocked
     }
 
     /// Returns whether the user has disabled automatic failover, by a pause, `DetectOnly` or maintenance of the
     /// primary.
     pub fn unwanted(&self) -> bool {
-        Reason::disables_failover(self.reason)
+        Reason::disables_failover(self.reason.name())
     }
 }
 
 /// Predicts a failover from the snapshot. `blocked` is the reason why a cooldown blocks automatic failover, if one
 /// does.
 pub fn assess(snapshot: &Snapshot, primary: Option<&ServerAddr>, policy: &Policy, blocked: Option<&str>) -> Readiness {
-    evaluate(snapshot, primary, policy, blocked).readiness
-}
-
-/// Like [`assess`], and also returns the typed reason.
-pub fn evaluate(
-    snapshot: &Snapshot,
-    primary: Option<&ServerAddr>,
-    policy: &Policy,
-    blocked: Option<&str>,
-) -> Assessment {
     let Some(primary) = primary else {
-        return Assessment::no(Reason::NoPrimary, "Baton has not identified a primary".to_owned(), Vec::new());
+        return Readiness::no(Reason::NoPrimary, "Baton has not identified a primary".to_owned(), Vec::new());
     };
     let recovery = predict_recovery(snapshot, primary, policy, blocked);
     if recovery.reason.effect() != Effect::Blocks
         && let Some(message) = detection::obstacle(snapshot, primary, policy)
     {
-        return Assessment::no(Reason::NotProven, message, recovery.readiness.candidates);
+        return Readiness::no(Reason::NotProven, message, recovery.candidates);
     }
     recovery
 }
 
 /// Predicts the failover that would follow once the primary's death is detected.
-fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, blocked: Option<&str>) -> Assessment {
+fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, blocked: Option<&str>) -> Readiness {
     let durability = Durability::found(snapshot, primary);
     let old = snapshot.last(primary);
     let replicas = arrived(snapshot, primary);
@@ -168,7 +133,7 @@ fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, 
     let trusted = trusted_replicas(snapshot, replicas.keys());
     let lost: Vec<_> = replicas.keys().filter(|addr| !trusted.contains(addr)).collect();
     let fence = durability.fenced_by(trusted.iter().copied());
-    let responds = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
+    let responds = snapshot.answering(primary).is_some();
     let candidates = with_stable_reasons(decision.candidates, &replicas, policy);
     let plan = |chosen: &Chosen| {
         Some(Plan {
@@ -182,28 +147,28 @@ fn predict_recovery(snapshot: &Snapshot, primary: &ServerAddr, policy: &Policy, 
         })
     };
     match decision.outcome {
-        _ if let Some((reason, message)) = disabled(primary, policy) => Assessment::no(reason, message, candidates),
+        _ if let Some((reason, message)) = disabled(primary, policy) => Readiness::no(reason, message, candidates),
         _ if let Some((server, connection)) = snapshot.other_owner() => {
-            Assessment::no(Reason::OtherOwner, candidate::other_owner(server, connection), candidates)
+            Readiness::no(Reason::OtherOwner, candidate::other_owner(server, connection), candidates)
         }
-        _ if let Some(message) = blocked => Assessment::no(Reason::Blocked, message.to_owned(), candidates),
+        _ if let Some(message) = blocked => Readiness::no(Reason::Blocked, message.to_owned(), candidates),
         Ok(_) | Err(NoCandidate::KnownLoss(_) | NoCandidate::MayLose)
             if let Some(message) = semi_sync::unproven(snapshot, policy, primary) =>
         {
-            Assessment::no(Reason::MayLose, message + &missing(snapshot, primary, &candidates), candidates)
+            Readiness::no(Reason::MayLose, message + &missing(snapshot, primary, &candidates), candidates)
         }
         Ok(_) | Err(NoCandidate::KnownLoss(_)) if !fence => {
-            Assessment::no(Reason::CannotFence, cannot_fence_message(&durability, &trusted, &lost), candidates)
+            Readiness::no(Reason::CannotFence, cannot_fence_message(&durability, &trusted, &lost), candidates)
         }
         // The primary is failing right now, so probes from before the failure are not conclusive. The recovery will
         // determine the loss.
         Err(NoCandidate::KnownLoss(_)) if !responds => with_choice(None, None, ready(&durability, None, candidates)),
         Err(NoCandidate::KnownLoss(_) | NoCandidate::OldLoss(_)) => {
             let message = incomplete_message(old, &replicas) + &missing(snapshot, primary, &candidates);
-            Assessment::no(Reason::NoCandidate, message, candidates)
+            Readiness::no(Reason::NoCandidate, message, candidates)
         }
-        Err(reason @ NoCandidate::MayLose) => Assessment::no(Reason::MayLose, reason.to_string(), candidates),
-        Err(reason) => Assessment::no(Reason::NoCandidate, reason.to_string(), candidates),
+        Err(reason @ NoCandidate::MayLose) => Readiness::no(Reason::MayLose, reason.to_string(), candidates),
+        Err(reason) => Readiness::no(Reason::NoCandidate, reason.to_string(), candidates),
         Ok(chosen) => {
             let shortage = too_few(&chosen, snapshot, &replicas, &durability, policy);
             with_choice(plan(&chosen).as_ref(), shortage, ready(&durability, Some(chosen), candidates))
@@ -229,7 +194,7 @@ fn missing(snapshot: &Snapshot, primary: &ServerAddr, candidates: &[CandidateRec
     let eligible = candidates.iter().filter(|it| it.verdict != Verdict::Excluded).map(|it| &it.server);
     let all = totals(&mut candidates.iter().map(|it| &it.server).chain([primary]));
     let missing = all.subtract(&totals(&mut eligible.into_iter()));
-    if missing.is_empty() || snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some()) {
+    if missing.is_empty() || snapshot.answering(primary).is_some() {
         return String::new();
     }
     let has_them =
@@ -276,15 +241,14 @@ fn with_stable_reasons(
 
 /// Turns `ready` into a not-ready result if the plan has a risk, or if there are too few semi-sync replicas
 /// (`shortage`).
-fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Assessment {
+fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Readiness) -> Readiness {
     if let Some(shortage) = shortage {
         let cause = plan.and_then(Plan::stranded).map(|cause| format!("; {cause}")).unwrap_or_default();
-        return Assessment::no(Reason::TooFewAckers, shortage + &cause, ready.candidates);
+        return Readiness::no(Reason::TooFewAckers, shortage + &cause, ready.candidates);
     }
-    let Some(plan) = plan else { return Assessment { reason: Reason::Ready, readiness: ready } };
+    let Some(plan) = plan else { return ready };
     if let Some((reason, message)) = plan.risk() {
-        let readiness = Readiness { ready: false, reason: reason.name(), message, lost: None, ..ready };
-        return Assessment { reason, readiness };
+        return Readiness { ready: false, reason, message, lost: None, ..ready };
     }
     let filters = plan.chosen.1.filters();
     if !filters.is_empty() {
@@ -292,7 +256,7 @@ fn with_choice(plan: Option<&Plan<'_>>, shortage: Option<String>, mut ready: Rea
         ready.message += &exception;
         ready.lost = ready.lost.map(|lost| lost + &exception);
     }
-    Assessment { reason: Reason::Ready, readiness: ready }
+    ready
 }
 
 /// Returns the reason why commits on the chosen server would wait forever for ACKs. Returns `None` if enough other
@@ -421,7 +385,7 @@ fn ready(durability: &Durability, chosen: Option<Chosen>, candidates: Vec<Candid
     };
     Readiness {
         ready: true,
-        reason: Reason::Ready.name(),
+        reason: Reason::Ready,
         message: format!("{successor} would be promoted; {lost}"),
         lost: Some(lost.to_owned()),
         would_promote: best,

@@ -131,6 +131,8 @@ reasons! {
     RecordForbidden: Blocks,
     /// A route for writes could not be pointed to a new primary.
     RouteFailing: Warns,
+    /// The cluster is a standby, which runs no failover.
+    Standby: Blocks,
     /// A server that a failover needs is at or near `max_connections`.
     TooManyConnections: Warns,
 }

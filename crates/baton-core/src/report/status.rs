@@ -5,33 +5,17 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
-use super::readiness::Readiness;
+use super::{readiness::Readiness, reason::Reason};
+pub use crate::model::quarantine::Acknowledged; // MOVED
+pub use crate::model::quarantine::Quarantined; // MOVED
+pub use crate::model::topology::Role; // MOVED
 use crate::model::{
-    gtid::GtidSet,
     id::{Epoch, ServerAddr},
     policy::PromotionRule,
+    quarantine,
     snapshot::workload::Recorded,
-    version::Version,
+    topology,
 };
-
-/// A server's role in the topology.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Role {
-    /// The primary.
-    Primary,
-    /// A replica that has replicas of its own.
-    IntermediatePrimary,
-    /// One of two primaries that replicate from each other.
-    CoPrimary,
-    /// A replica.
-    Replica,
-    /// A member that replicates from no other member and is not the primary.
-    Detached,
-    /// The server has not been probed successfully yet.
-    Unknown,
-}
 
 /// The reachability of a server according to its latest probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,7 +36,7 @@ pub struct ServerView {
     /// Whether the server was found by discovery, and is not in the spec.
     pub discovered: bool,
     /// Role in the topology.
-    pub role: Role,
+    pub role: topology::Role,
     /// The server that this one replicates from.
     pub source: Option<ServerAddr>,
     /// Server version.
@@ -92,34 +76,6 @@ pub struct AnalysisView {
     pub server: ServerAddr,
     /// One-sentence description.
     pub message: String,
-}
-
-/// The judgment on whether errant transactions may have been confirmed to a client.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Acknowledged {
-    /// The transactions were provably never confirmed.
-    Impossible,
-    /// The transactions may have been confirmed.
-    Possible,
-}
-
-/// A server with errant transactions. It is not rejoined or used as a source until a user or the rebuild policy
-/// resolves them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Quarantined {
-    /// Server address.
-    pub server: ServerAddr,
-    /// Server version.
-    pub version: Version,
-    /// Name of the `MysqlFailover` record of the failover that replaced this server, or `None` if it was a replica.
-    pub record: Option<String>,
-    /// The errant transactions, or `None` while the set may still grow. On MariaDB the set is keyed by domain and
-    /// server ID, and may include sequence numbers that other servers used.
-    pub extra: Option<GtidSet>,
-    /// Whether the transactions may have been confirmed to a client.
-    pub acknowledged: Acknowledged,
-    /// A sentence that explains whether the errant transactions may have been confirmed to a client.
-    pub reason: String,
 }
 
 /// The status, reason and message of a Kubernetes condition.
@@ -170,7 +126,7 @@ pub struct ClusterView {
     /// The primary's scheduled events and replication channels from outside the cluster, if it has any.
     pub workload: Option<Recorded>,
     /// Servers with transactions that the primary lacks.
-    pub quarantined: Vec<Quarantined>,
+    pub quarantined: Vec<quarantine::Quarantined>,
     /// Servers that have not been compared with the primary yet. Their previous quarantine status is kept.
     pub unjudged: BTreeSet<ServerAddr>,
     /// The diagnosed problems, most urgent first.
@@ -213,7 +169,7 @@ impl ClusterView {
     }
 
     /// The reason of the conditions that do not apply to a standby.
-    pub const STANDBY: &str = "Standby";
+    pub const STANDBY: &str = Reason::Standby.name();
 
     /// Returns whether the primary is the read-only head of a standby.
     pub fn is_standby(&self) -> bool {

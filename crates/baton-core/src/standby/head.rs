@@ -1,10 +1,6 @@
 //! Chooses the head of a standby: the instance that receives from the source.
 
-use crate::model::{
-    id::ServerAddr,
-    observation::Observation,
-    snapshot::{ServerState, Snapshot},
-};
+use crate::model::{id::ServerAddr, snapshot::Snapshot, standby::has_own_writes};
 
 /// Time for which the head may be unresponsive before another instance takes over, in milliseconds.
 const FAILING_MS: u64 = 2000;
@@ -33,12 +29,6 @@ pub fn choose<'a>(
         None => lasted(head.failing_since, FAILING_MS),
     });
     (replaced && Some(best) != current).then_some(best)
-}
-
-/// Checks whether a server has transactions that the head lacks and that originated on the server itself. Any other
-/// additional transactions came from the source, so the server is merely ahead.
-pub(crate) fn has_own_writes(state: &ServerState, seen: &Observation) -> bool {
-    !seen.originated(&state.errant).is_empty()
 }
 
 #[cfg(test)]

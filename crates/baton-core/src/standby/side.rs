@@ -177,8 +177,9 @@ impl Side {
     /// Returns a term that this side has not used if the other side asks for it. That reverts a demotion.
     fn stand_by(&mut self, facts: &Facts<'_>) {
         self.phase = Phase::Standby;
-        let asks = |peer: &&Self| peer.wants_primary && peer.term.number == self.term.number && !peer.holds_term();
-        if let Some(peer) = facts.peer.filter(asks).filter(|_| self.holds_term()) {
+        let requests_term =
+            |peer: &&Self| peer.wants_primary && peer.term.number == self.term.number && !peer.holds_term();
+        if let Some(peer) = facts.peer.filter(requests_term).filter(|_| self.holds_term()) {
             self.pass_term(peer, self.term.gtids.clone());
         }
     }

@@ -1,8 +1,6 @@
 //! Plans the engine's actions in a cluster that must not be writable.
 
-use serde::{Deserialize, Serialize};
-
-use super::head;
+pub use crate::model::standby::Mode; // MOVED
 use crate::{
     failover::{candidate, reopen},
     model::{
@@ -14,35 +12,12 @@ use crate::{
         pods::misses,
         policy::Policy,
         snapshot::Snapshot,
+        standby::has_own_writes,
     },
 };
 
-/// The effect of `status.standby` on the engine. A head is the name of a pod.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Mode {
-    /// The engine fences the primary. If the primary fails, a failover first finds the server with every commit.
-    Demoting,
-    /// The engine runs no recovery, and points the servers to this head.
-    Standby(Option<String>),
-    /// The engine makes this head writable, as it does with a primary that has restarted.
-    Opening(String),
-}
-
 type Server<'a> = (&'a ServerAddr, &'a Observation);
 type Step = Option<(Action, &'static str)>;
-
-impl Policy {
-    /// Checks whether the cluster is a standby, or is becoming one.
-    pub fn forbids_writes(&self) -> bool {
-        matches!(self.instances.standby, Some(Mode::Demoting | Mode::Standby(_)))
-    }
-
-    /// Returns the address of the head of a standby.
-    pub fn head(&self) -> Option<&ServerAddr> {
-        let (Mode::Standby(Some(name)) | Mode::Opening(name)) = self.instances.standby.as_ref()? else { return None };
-        self.servers.iter().find(|(_, facts)| facts.pod_name.as_ref() == Some(name)).map(|(addr, _)| addr)
-    }
-}
 
 /// Returns the actions that are due. A second one for a server is the fallback for its first. A pause and maintenance stop
 /// all but the fence.
@@ -77,7 +52,7 @@ pub fn due(snapshot: &Snapshot, policy: &Policy) -> Vec<PlannedAction> {
 /// # Errors
 /// The part of the proof that is missing.
 pub fn final_set(snapshot: &Snapshot, policy: &Policy) -> Result<GtidSet, String> {
-    let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
+    let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.answering(addr)?)));
     let (addr, seen) = primary.ok_or("the primary does not respond")?;
     if policy.instances.standby != Some(Mode::Demoting) || !seen.settings.super_read_only {
         return Err("the primary is being fenced".to_owned());
@@ -93,7 +68,7 @@ pub fn final_set(snapshot: &Snapshot, policy: &Policy) -> Result<GtidSet, String
 pub fn require_in_line(snapshot: &Snapshot, policy: &Policy, executed: &GtidSet) -> Result<(), String> {
     let others = snapshot.servers.iter().filter(|(addr, _)| snapshot.primary.as_ref() != Some(addr));
     let clean = others.filter_map(|(addr, state)| {
-        Some((addr, state.answering().filter(|seen| !head::has_own_writes(state, seen))?.total()))
+        Some((addr, state.answering().filter(|seen| !has_own_writes(state, seen))?.total()))
     });
     let totals = Vec::from_iter(clean);
     if let Some((addr, _)) = totals.iter().find(|(_, total)| !executed.contains(total)) {
@@ -130,7 +105,7 @@ fn probe_again(snapshot: &Snapshot, seen: &Observation) -> Step {
 /// Removes the channel of a new head, after the head has applied all that its source can still send.
 fn detach(snapshot: &Snapshot, seen: &Observation) -> Step {
     let channel = seen.channels.first()?;
-    let source = snapshot.source_of(channel).and_then(|addr| snapshot.servers.get(addr)?.answering());
+    let source = snapshot.source_of(channel).and_then(|addr| snapshot.answering(addr));
     let receives =
         channel.receiver == Receiver::Running && source.is_some_and(|it| !seen.total().contains(&it.executed));
     let action = match () {

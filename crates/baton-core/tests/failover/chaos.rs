@@ -18,8 +18,7 @@ use std::collections::VecDeque;
 
 use baton_core::{
     failover::recovery::{
-        Cause, FORCED, Phase,
-        leave::When,
+        Cause, FORCED, Phase, When,
         machine::{Effect, Event, Gate, Machine},
     },
     model::{

@@ -2,8 +2,7 @@
 
 use baton_core::{
     failover::recovery::{
-        Cause, FORCED, Loss, Phase, Recovery,
-        leave::When,
+        Cause, FORCED, Loss, Phase, Recovery, When,
         machine::{Effect, Event, Gate, Machine},
     },
     model::{

@@ -2,8 +2,7 @@
 
 use baton_core::{
     failover::recovery::{
-        Loss, Phase, Stored,
-        leave::When,
+        Loss, Phase, Stored, When,
         machine::{Effect, Event, Gate, Machine},
     },
     model::policy::DataLoss,

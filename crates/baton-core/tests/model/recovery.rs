@@ -21,7 +21,7 @@ mod world;
 
 use std::{sync::Mutex, time::Instant};
 
-use baton_core::failover::recovery::leave::When;
+use baton_core::failover::recovery::When;
 use cache::MachineCache;
 use graph::Graph;
 use stateright::{Checker, HasDiscoveries, Model, Property};

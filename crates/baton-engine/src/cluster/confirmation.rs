@@ -101,7 +101,7 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         let analyses = analysis::analyse_topology(&self.snapshot, policy, &Topology::of(&self.snapshot));
         let lost = |analysis: &Analysis| analysis.calls_for_failover() && analysis.server == record.old_primary;
-        let reason = readiness::evaluate(&self.snapshot, Some(&record.old_primary), policy, None).reason;
+        let reason = readiness::assess(&self.snapshot, Some(&record.old_primary), policy, None).reason;
         !(reason.effect().starts_failover(false) && analyses.iter().any(lost))
     }
 }

@@ -17,7 +17,7 @@ use crate::{
 use baton_core::{
     failover::{
         executor_lease,
-        recovery::{JobRecord, JobReservation, Phase, Recovery, leave::When, machine::Machine},
+        recovery::{JobRecord, JobReservation, Phase, Recovery, When, machine::Machine},
     },
     model::{id::Epoch, time::Mono},
 };

@@ -6,8 +6,8 @@ use super::Cluster;
 use crate::ports::ClusterPorts;
 use baton_core::{
     maintain::housekeeping,
-    model::{action::Action, snapshot::in_order, time::Mono},
-    report::status::{ClusterView, Quarantined},
+    model::{action::Action, quarantine::Quarantined, snapshot::in_order, time::Mono},
+    report::status::ClusterView,
 };
 
 /// Longest delay of a quarantine, in milliseconds.

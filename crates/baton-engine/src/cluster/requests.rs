@@ -46,7 +46,7 @@ impl<W: ClusterPorts> Cluster<W> {
 
     pub(super) fn answer(&mut self, now: Mono, answer: Answer) {
         match answer {
-            Answer::Wait | Answer::PutOff(_) => {}
+            Answer::Wait | Answer::Postponed(_) => {}
             Answer::Refuse(reason) => self.refuse(now, reason),
             Answer::Begin { old_primary, dead } => self.force(now, old_primary, dead),
             Answer::SwitchOver(checked) => self.check(now, *checked),

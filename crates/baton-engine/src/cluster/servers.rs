@@ -8,8 +8,7 @@ use crate::{decide, facts::recorded_primary, ports::ClusterPorts};
 use baton_core::{
     diagnose::discovery::{self, FORGET_MS},
     failover::{cooldown::Past, recovery::Recovery},
-    model::{id::ServerAddr, observation::ProbeResult, pods, snapshot::ServerState},
-    standby::topology::Mode,
+    model::{id::ServerAddr, observation::ProbeResult, pods, snapshot::ServerState, standby::Mode},
 };
 
 impl<W: ClusterPorts> Cluster<W> {

@@ -11,9 +11,9 @@ use baton_core::{
         membership::Membership,
         observation::Observation,
         policy::Policy,
+        quarantine::Quarantined,
         time::Mono,
     },
-    report::status::Quarantined,
 };
 
 /// The parts of a `MysqlCluster`'s spec and persisted status that rebuilds depend on.

@@ -13,8 +13,7 @@ use super::{CloneError, Controller, EVALUATE_INTERVAL_MS, Pass, Preconditions, R
 use crate::ports::JournalError;
 use baton_core::{
     maintain::rebuild::{self, CloneProbe, DecisionInputs, Plan, Rebuild, Refusal},
-    model::{id::ServerAddr, time::Mono},
-    report::status::Quarantined,
+    model::{id::ServerAddr, quarantine::Quarantined, time::Mono},
 };
 
 /// Limit for the exponential backoff between probes for a blocked rebuild. The delay starts at

@@ -373,7 +373,7 @@ async fn forbidden_record_refuses_a_switchover_and_retries_a_failover() {
     lose_primary(&mut task);
     run_for(&mut task, &leader, "", 12_000).await;
     assert!((3..=4).contains(&begun()), "{}", begun());
-    assert_eq!(task.view.borrow().as_ref().unwrap().readiness.reason, "RecordForbidden");
+    assert_eq!(task.view.borrow().as_ref().unwrap().readiness.reason.name(), "RecordForbidden");
 }
 
 /// The watches missed the record of the previous failover, and in one case also its epoch. The leader finds the record

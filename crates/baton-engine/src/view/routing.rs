@@ -7,8 +7,8 @@ use crate::facts::Facts;
 use baton_core::{
     diagnose::readers::{self, ReaderInputs},
     failover::recovery::{Phase, Recovery},
-    model::{id::ServerAddr, snapshot::Snapshot, topology::Topology},
-    report::status::{Quarantined, Writer},
+    model::{id::ServerAddr, quarantine::Quarantined, snapshot::Snapshot, topology::Topology},
+    report::status::Writer,
 };
 
 /// Returns the phase of the running recovery, and its MysqlFailover record if known. The executor may be another
@@ -30,7 +30,7 @@ fn is_switchover(facts: &Facts<'_>) -> bool {
 /// Returns the server to which write traffic should be routed, if any.
 pub(super) fn writer(snapshot: &Snapshot, facts: &Facts<'_>, primary: Option<&ServerAddr>) -> Option<Writer> {
     let accepts = |addr: &ServerAddr| {
-        let seen = snapshot.servers.get(addr).and_then(|state| state.answering());
+        let seen = snapshot.answering(addr);
         seen.map(|seen| seen.settings.writable())
     };
     match running_recovery(facts) {
@@ -86,7 +86,7 @@ pub(super) fn readers(
 fn readable_primary(snapshot: &Snapshot, facts: &Facts<'_>) -> Option<ServerAddr> {
     let primary = snapshot.primary.as_ref();
     writer(snapshot, facts, primary).map(|writer| writer.server).or_else(|| {
-        let seen = snapshot.servers.get(primary?)?.answering()?;
+        let seen = snapshot.answering(primary?)?;
         let has_rival = snapshot.servers.values().filter_map(|it| it.answering()).any(|it| it.settings.writable());
         let is_failing_over = running_recovery(facts).is_some() && !is_switchover(facts);
         primary.filter(|_| !seen.settings.offline_mode && !has_rival && !is_failing_over).cloned()

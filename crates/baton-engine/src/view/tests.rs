@@ -4,7 +4,10 @@ use super::*;
 use crate::facts::{Desired, History};
 use baton_core::{
     diagnose::analysis::analyse,
-    model::{id::Epoch, observation::FailureKind},
+    model::{
+        id::Epoch,
+        observation::{FailureKind, Receiver},
+    },
     report::readiness,
     testing::snapshot::{Cluster, addr, policy, transactions},
 };

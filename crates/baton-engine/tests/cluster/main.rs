@@ -27,10 +27,10 @@ use baton_core::{
         action::Action,
         id::{ClusterKey, Epoch, ServerAddr},
         observation::{Commits, FailureKind, Receiver, ThreadError},
-        policy::{InstanceRole, Mode},
+        policy::{InstanceRole, Mode, patterns::Compiler},
+        standby,
         time::Mono,
     },
-    standby::topology,
     testing::{
         record::recovery,
         snapshot::{self, addr, policy},
@@ -392,7 +392,7 @@ async fn probed_servers(follow: bool) -> Vec<ServerAddr> {
     let task = Task::start_with(servers, "r1", History::default(), |desired| {
         desired.policy.servers.retain(|server, _| *server == addr("p"));
         desired.policy.discovery.follow = follow;
-        desired.policy.discovery.ignore = vec![regex::Regex::new("^r3:").unwrap()];
+        desired.policy.discovery.ignore = vec![Compiler::default().compile("^r3:").unwrap()];
         desired.known = ["p", "r1", "r2", "r3"].map(addr).into();
     });
     sleep(Duration::from_millis(300)).await;
@@ -410,7 +410,7 @@ async fn demotion_fences_a_primary_whose_writes_cannot_be_blocked() {
     let mut servers = snapshot::Cluster::primary_and_replicas(2);
     servers.semi_sync(1);
     let mut task = Task::start_with(servers, "p", History::default(), |desired| {
-        desired.policy.instances.standby = Some(topology::Mode::Demoting);
+        desired.policy.instances.standby = Some(standby::Mode::Demoting);
         desired.policy.servers.values_mut().for_each(|facts| facts.instance = Some(InstanceRole::Member));
     });
     task.look(50).await;

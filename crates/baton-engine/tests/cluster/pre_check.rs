@@ -3,8 +3,11 @@
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use baton_core::{
-    failover::hook::{Event, HookSpec},
-    model::{action::Action, observation::FailureKind},
+    model::{
+        action::Action,
+        hook::{Event, HookSpec},
+        observation::FailureKind,
+    },
     testing::snapshot::Cluster,
 };
 use baton_engine::facts::History;

@@ -33,7 +33,7 @@ fn failover(scenario: &Scenario, snapshot: Snapshot, policy: &Policy) -> Result<
     let readiness = decision.view.readiness;
     let found = match decision.next {
         Next::Failover(_) => "begins".to_owned(),
-        _ => format!("refused {}", readiness.reason),
+        _ => format!("refused {}", readiness.reason.name()),
     };
     let candidates = readiness.candidates.iter().map(|one| format!("{}: {}", one.server.host(), one.reason));
     let candidates: Vec<_> = candidates.collect();

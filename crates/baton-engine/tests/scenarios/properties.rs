@@ -130,11 +130,11 @@ proptest! {
             let state = &snapshot.servers[&addr("p")];
             let gone = matches!(state.reach(), Reach::Failing(failure) if !failure.kind.alive());
             prop_assert!(gone, "{:?}", state.reach());
-            prop_assert!(state.mute_looks >= 2);
+            prop_assert!(state.unresponsive_probes >= 2);
             // The probes of the primary and of at least one replica are newer than any pause of the operator, and than
             // the primary's last sign of life.
             prop_assert!(state.probed_at() >= Some(snapshot.watching_since));
-            let since = state.mute_since.unwrap();
+            let since = state.unresponsive_since.unwrap();
             let witness = |name: &&str| {
                 let state = &snapshot.servers[&addr(name)];
                 state.answering().is_some_and(|seen| seen.at >= since && seen.at >= snapshot.watching_since)

@@ -5,9 +5,8 @@ use baton_core::{
     model::{
         id::ServerAddr,
         observation::{FailureKind, Receiver},
-        topology::Topology,
+        topology::{Role, Topology},
     },
-    report::status::Role,
     testing::snapshot::{Cluster, addr},
 };
 
@@ -75,7 +74,7 @@ fn sources_are_matched_by_uuid_then_address_then_reported_address() {
     assert_eq!(topology.replicas(&addr("a")).count(), 2);
     named.server("c").observation.channels[0].source = Some(addr("elsewhere"));
     let topology = Topology::of(&named.look());
-    assert!(topology.members[&addr("c")].outside_source);
+    assert!(topology.members[&addr("c")].sources.is_empty());
     assert_eq!(topology.role_of(&addr("c")), Role::Detached);
 }
 

@@ -144,7 +144,7 @@ pub struct SpecChanges {
     pods: Option<BTreeMap<ServerAddr, ServerFacts>>,
     maintenance: BTreeSet<ServerAddr>,
     paused: bool,
-    standby: Option<baton_core::standby::topology::Mode>,
+    standby: Option<baton_core::model::standby::Mode>,
 }
 
 impl SpecChanges {

@@ -184,7 +184,7 @@ async fn renew_lease(ports: &Ports, record: &str, mut right: ExecutorLease) {
             let call = ports.sim.call(ports.process.operator, renew);
             let longest = Duration::from_millis(ports.process.wait_ms(Timing::FAST.deadline_ms()));
             match timeout(longest, call).await.ok().flatten() {
-                Some(Ok(())) => right.renewed(started, ports.now()),
+                Some(Ok(())) => right.renewed(Timing::FAST, started, ports.now()),
                 Some(Err(JournalError::Lost(_))) => right.lost(),
                 _ => {}
             }

@@ -16,8 +16,9 @@ use baton_core::{
         membership::Membership,
         snapshot::{scope::Scope, workload::Recorded},
         time::Mono,
+        topology::Role,
     },
-    report::status::{ClusterView, Role},
+    report::status::ClusterView,
 };
 use baton_engine::{
     facts::History,

@@ -5,8 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use baton_core::{
     maintain::rebuild::{Rebuild, State},
-    model::{gtid::GtidSet, id::ServerAddr},
-    report::status::{Acknowledged, ClusterView, Quarantined},
+    model::{
+        gtid::GtidSet,
+        id::ServerAddr,
+        quarantine::{Acknowledged, Quarantined},
+    },
+    report::status::ClusterView,
 };
 use baton_engine::{ports::JournalError, rebuild::Preconditions};
 

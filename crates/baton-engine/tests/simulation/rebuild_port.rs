@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use baton_core::{
     maintain::rebuild::{CloneProbe, Copying, Plan, Rebuild},
-    model::{gtid::GtidSet, id::ServerAddr, observation::Observation, time::Mono},
-    report::status::{ClusterView, Quarantined},
+    model::{gtid::GtidSet, id::ServerAddr, observation::Observation, quarantine::Quarantined, time::Mono},
+    report::status::ClusterView,
 };
 use baton_engine::{
     facts::Desired,
@@ -197,7 +197,7 @@ impl RebuildPort for Ports {
     async fn inspect(&self, session: &mut Connection, _: Option<&GtidSet>) -> Result<CloneProbe, String> {
         let answer = self.step(session, CloneStatement::Facts).await?;
         let Response::Facts(facts) = answer else { panic!("expected facts, got {answer:?}") };
-        Ok(CloneProbe { look: *self.probe(session).await?, facts: *facts })
+        Ok(CloneProbe { observation: *self.probe(session).await?, facts: *facts })
     }
 
     async fn clone_status(&self, session: &mut Connection) -> Result<Option<Copying>, String> {

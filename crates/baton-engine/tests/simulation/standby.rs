@@ -7,8 +7,9 @@ use baton_core::{
         gtid::GtidSet,
         id::Epoch,
         policy::{self, InstanceRole, SemiSync},
+        standby::Mode,
     },
-    standby::{head, topology::Mode},
+    standby::head,
 };
 
 use super::{

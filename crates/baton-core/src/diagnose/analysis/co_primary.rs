@@ -5,7 +5,6 @@ use super::{
     Analysis, Context,
     code::{Act, Code},
     primary::{self, read_only, unless_isolated},
-    replicates,
     unresponsive::{self, Outcome},
 };
 use crate::model::id::ServerAddr;
@@ -39,7 +38,7 @@ fn answering(cx: &Context<'_>, addr: &ServerAddr) -> Vec<Analysis> {
     if is_primary && !seen.settings.writable() && !other.is_some_and(|other| other.settings.writable()) {
         found.push(read_only(addr, seen));
     }
-    if !cx.responding_replicas(addr).iter().any(|(_, _, channel)| replicates(channel)) {
+    if !cx.responding_replicas(addr).iter().any(|(_, _, channel)| channel.replicates()) {
         found.push(Analysis::new(Code::AllCoPrimaryReplicasNotReplicating, addr, primary::replica_states(cx, addr)));
     }
     found

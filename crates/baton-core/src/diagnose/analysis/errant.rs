@@ -10,8 +10,8 @@ use crate::{
         id::ServerAddr,
         observation::Observation,
         snapshot::{ServerState, extra},
+        standby::has_own_writes,
     },
-    standby::head::has_own_writes,
     wording::counted,
 };
 

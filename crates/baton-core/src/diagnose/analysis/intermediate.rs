@@ -4,7 +4,6 @@ use super::{
     Analysis, Context,
     code::{Act, Code},
     primary::{replica_states, unless_isolated},
-    replicates,
     unresponsive::{self, Outcome},
 };
 use crate::model::{
@@ -46,7 +45,7 @@ fn dead(outcome: Outcome, single: bool) -> Code {
 fn answering(cx: &Context<'_>, addr: &ServerAddr) -> Option<Analysis> {
     cx.answering(addr)?;
     let replicas = cx.responding_replicas(addr);
-    if replicas.is_empty() || replicas.iter().any(|(_, _, channel)| replicates(channel)) {
+    if replicas.is_empty() || replicas.iter().any(|(_, _, channel)| channel.replicates()) {
         return None;
     }
     let all_fail = replicas.iter().all(|(_, _, channel)| fails_to_connect(channel));

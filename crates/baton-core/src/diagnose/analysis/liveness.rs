@@ -41,17 +41,18 @@ impl<'a> Liveness<'a> {
             Reach::Answering(seen) => Self::Answering(seen),
             Reach::Failing(failure) if failure.kind.alive() => Self::Rejecting,
             Reach::Failing(failure) => {
-                let since = state.mute_since.unwrap_or(failure.at).max(snapshot.watching_since);
+                let since = state.unresponsive_since.unwrap_or(failure.at).max(snapshot.watching_since);
                 // A probe that was in flight while the operator process was paused fails when the process resumes. That
                 // failure proves nothing about the server.
                 let after_gap = snapshot.watching_since.plus_ms(detection.answer_ms);
-                let failed_since_resume = state.mute_since >= Some(snapshot.watching_since) || failure.at >= after_gap;
+                let failed_since_resume =
+                    state.unresponsive_since >= Some(snapshot.watching_since) || failure.at >= after_gap;
                 let long_enough =
                     failure.kind == FailureKind::Refused || snapshot.at.since_ms(since) >= detection.answer_ms;
                 Self::Unresponsive {
                     since,
                     confirmed: !holds(Rule::LooksTwice)
-                        || failed_since_resume && state.mute_looks >= FAILED_PROBES_MIN && long_enough,
+                        || failed_since_resume && state.unresponsive_probes >= FAILED_PROBES_MIN && long_enough,
                 }
             }
         }
@@ -77,7 +78,7 @@ pub(super) fn isolated(cx: &Context<'_>, suspect: &ServerAddr) -> Option<Vec<Evi
     let window_ms = detection.interval_ms.saturating_add(detection.answer_ms.saturating_mul(2));
     let silent_since = |state: &ServerState| {
         let silent = matches!(state.failure.as_ref()?.kind, FailureKind::Silent | FailureKind::Address);
-        state.mute_since.filter(|_| silent && state.last.is_some())
+        state.unresponsive_since.filter(|_| silent && state.last.is_some())
     };
     let first = silent_since(cx.snapshot.servers.get(suspect)?)?;
     let at_once = |at: Mono| at.since_ms(first).max(first.since_ms(at)) <= window_ms;

@@ -5,7 +5,7 @@ use super::{
     Analysis, Context,
     code::{Act, Code},
     evidence::{Evidence, not_replicating},
-    liveness, replicates,
+    liveness,
     unresponsive::{self, Finding, Outcome},
 };
 use crate::{
@@ -122,7 +122,7 @@ fn answering(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation, is_primary
         found.push(read_only(addr, seen));
     }
     let responding = cx.responding_replicas(addr);
-    if responding.iter().any(|(_, _, channel)| replicates(channel)) {
+    if responding.iter().any(|(_, _, channel)| channel.replicates()) {
         return found;
     }
     let code = match (replicas, responding.len()) {

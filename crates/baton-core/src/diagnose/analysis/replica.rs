@@ -7,14 +7,12 @@ use super::{
     intermediate::fails_to_connect,
     witness::HEARTBEAT_MS_MAX,
 };
-use crate::{
-    model::{
-        id::ServerAddr,
-        observation::{Channel, FailureKind, Observation, SchemaGrant},
-        policy::Mode,
-        snapshot::ServerState,
-    },
-    report::status::Role,
+use crate::model::{
+    id::ServerAddr,
+    observation::{Channel, FailureKind, Observation, SchemaGrant},
+    policy::Mode,
+    snapshot::ServerState,
+    topology::Role,
 };
 
 /// Lowest `replica_net_timeout` that is reported, in seconds. With this value, MySQL's default, a receiver waits a

@@ -2,27 +2,24 @@
 //! A restarted receiver either reconnects or reports a connection error.
 
 use super::{Act, Analysis};
-use crate::{
-    maintain::housekeeping::PlannedAction,
-    model::{
-        action::Action,
-        id::ServerAddr,
-        observation::{Observation, Receiver},
-        policy::{Mode, Policy},
-        snapshot::Snapshot,
-        version::Flavor,
-    },
+use crate::model::{
+    action::{Action, PlannedAction},
+    id::ServerAddr,
+    observation::{Observation, Receiver},
+    policy::{Mode, Policy},
+    snapshot::Snapshot,
+    version::Flavor,
 };
 
 /// Returns the receiver restarts that these analyses call for. MariaDB replicas are excluded, because restarting the
 /// receiver of a GTID channel there can discard the relay logs.
 pub fn receivers_to_restart(snapshot: &Snapshot, policy: &Policy, analyses: &[Analysis]) -> Vec<PlannedAction> {
-    let acts = |analysis: &&Analysis| {
+    let calls_for_restart = |analysis: &&Analysis| {
         let is_primary = snapshot.primary.as_ref() == Some(&analysis.server);
         let mode = if is_primary { policy.failover.mode } else { policy.failover.intermediate };
         mode == Mode::Automatic && analysis.actionable() && analysis.act == Act::RestartReceivers
     };
-    let wanted = analyses.iter().filter(acts);
+    let wanted = analyses.iter().filter(calls_for_restart);
     let allowed = |planned: &PlannedAction| policy.exclusion_reason(&planned.server).is_none();
     wanted.flat_map(|analysis| of_source(snapshot, &analysis.server)).filter(allowed).collect()
 }

@@ -10,7 +10,7 @@ use super::{
 use crate::model::{
     durability::Durability,
     id::ServerAddr,
-    observation::{Channel, Observation, Receiver},
+    observation::{Channel, Observation},
     policy::Mode,
     snapshot::{ServerState, Stall},
 };
@@ -54,7 +54,7 @@ fn failover_obstacle(cx: &Context<'_>, addr: &ServerAddr, seen: &Observation) ->
         return Some(description.to_owned());
     }
     let caught_up = |(_, seen, channel): &(&ServerAddr, &Observation, &Channel)| {
-        channel.receiver == Receiver::Running && channel.applier_running && channel.drained(&seen.executed)
+        channel.replicates() && channel.drained(&seen.executed)
     };
     if !cx.responding_replicas(addr).iter().any(caught_up) {
         return Some("is not failed over, because no running replica has applied its whole relay log".to_owned());

@@ -1,10 +1,12 @@
 //! Tests of which servers join and leave a cluster.
 
-use regex::Regex;
-
 use super::*;
 use crate::{
-    model::{membership::Membership, observation::FailureKind, policy::ServerFacts},
+    model::{
+        membership::Membership,
+        observation::FailureKind,
+        policy::{ServerFacts, patterns::Compiler},
+    },
     testing::snapshot::{Cluster, addr, policy, transactions, uuid},
 };
 
@@ -24,7 +26,7 @@ fn sources_and_replicas_are_followed() {
     let mut other = policy();
     other.discovery.from = DiscoverFrom::ReplicaHosts;
     assert_eq!(found(&snapshot, &other), ["r9:40000".parse().unwrap(), addr("up")]);
-    other.discovery.ignore = vec![Regex::new("^r9:").unwrap()];
+    other.discovery.ignore = vec![Compiler::default().compile("^r9:").unwrap()];
     assert_eq!(found(&snapshot, &other), [addr("up")]);
     other.discovery.follow = false;
     assert!(found(&snapshot, &other).is_empty());

@@ -71,9 +71,8 @@ impl Situation<'_> {
         if addr == primary {
             return chosen.total().subtract(&loss::kept(chosen));
         }
-        let works = |channel: &&Channel| channel.receiver == Receiver::Running && channel.applier_running;
-        let source = |channel: &Channel| self.snapshot.servers.get(self.snapshot.source_of(channel)?)?.answering();
-        let sources = chosen.channels.iter().filter(works).filter_map(source);
+        let source = |channel: &Channel| self.snapshot.answering(self.snapshot.source_of(channel)?);
+        let sources = chosen.channels.iter().filter(|channel| channel.replicates()).filter_map(source);
         sources.fold(loss::missing_on(chosen, seen), |left, source| {
             let left = left.subtract(&source.executed);
             if source.settings.closed() { left } else { source.not_originated(&left) }

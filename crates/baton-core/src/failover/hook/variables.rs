@@ -3,7 +3,6 @@
 //!
 //! Every hook gets every variable. Unknown values are empty.
 
-use super::Run;
 use crate::{
     diagnose::analysis::Code,
     failover::{
@@ -11,6 +10,7 @@ use crate::{
         switchover::write_block_ms,
     },
     model::{
+        hook::Run,
         id::ServerAddr,
         policy::{Mode, Policy},
     },
@@ -105,7 +105,7 @@ pub fn variable_name(key: &str) -> String {
     format!("{USER_PREFIX}{}", key.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
 }
 
-/// Returns the names of the variables that every hook gets. [`NAMES`] cannot grow, because its length is in its type.
+/// Returns the names of the variables that every hook gets: [`NAMES`], and the two that the hook controller adds.
 pub fn built_in() -> impl Iterator<Item = &'static str> {
     NAMES.into_iter().chain([CHANGE_ID, TEST])
 }
@@ -240,10 +240,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        failover::{
-            hook::Event,
-            recovery::{Cause, FORCED, Phase, SWITCHOVER, Switchover},
-        },
+        failover::recovery::{Cause, FORCED, Phase, SWITCHOVER, Switchover},
+        model::hook::Event,
         testing::{
             record::recovery,
             snapshot::{addr, policy},

@@ -28,7 +28,7 @@ use crate::{
         durability::source_side_on,
         gtid::GtidSet,
         id::{Epoch, ServerAddr},
-        observation::{Channel, Observation, Receiver},
+        observation::{Channel, Observation},
         snapshot::Snapshot,
     },
 };
@@ -207,8 +207,9 @@ impl Machine {
         };
         let lost = self.missing_on_chosen(chosen, &probe);
         if let Some(objection) = self.loss_objection(chosen, &probe, &lost) {
-            let works = |channel: &Channel| channel.receiver == Receiver::Running && channel.applier_running;
-            if gate.now.since_ms(self.clock.stage_since) >= RECEIVE_MS || !probe.channels.iter().any(works) {
+            if gate.now.since_ms(self.clock.stage_since) >= RECEIVE_MS
+                || !probe.channels.iter().any(Channel::replicates)
+            {
                 return Some(objection);
             }
             // The chosen server may still receive the missing transactions.

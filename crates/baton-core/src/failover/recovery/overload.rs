@@ -24,7 +24,7 @@ impl Machine {
     /// Starts a switchover again under its record and epoch, after [`Self::can_start_over`] held for its last machine.
     /// Returns `None` unless the old primary still is the writable primary.
     pub fn start_over(record: &Recovery, snapshot: &Snapshot, policy: &Policy, executor: &str) -> Option<Self> {
-        let writable = snapshot.servers.get(&record.old_primary)?.answering()?.settings.writable();
+        let writable = snapshot.answering(&record.old_primary)?.settings.writable();
         if record.phase != Phase::Pending || !writable || snapshot.primary.as_ref() != Some(&record.old_primary) {
             return None;
         }

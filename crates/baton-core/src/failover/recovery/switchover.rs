@@ -260,7 +260,7 @@ impl Machine {
     fn join(&self, addr: &ServerAddr, member: &Member, next: &ServerAddr) -> Option<Action> {
         let (replica, source) = (member.probe.as_ref()?, self.members.get(next)?.probe.as_ref()?);
         let [channel] = &replica.channels[..] else { return None };
-        let runs = channel.receiver == Receiver::Running && channel.applier_running && channel.auto_position;
+        let runs = channel.replicates() && channel.auto_position;
         let acks =
             addr != next && self.durability.ackers.contains(addr) && self.policy.exclusion_reason(addr).is_none();
         // With a zone requirement, the semi-sync replicas can be selected only after the new primary is chosen.

@@ -96,7 +96,7 @@ fn switchover_waits_for_its_target_to_be_repointed_except_in_a_dry_run() {
     assert_eq!(decide(&mut cluster, &real, 60_000), Answer::Wait);
     cluster.server("below").observation.channels[0].seconds_behind = Some(60);
     assert_eq!(moves(&mut cluster, &real), None);
-    assert!(matches!(decide(&mut cluster, &real, 0), Answer::PutOff(checked) if checked.waits));
+    assert!(matches!(decide(&mut cluster, &real, 0), Answer::Postponed(checked) if checked.waits));
     let late = decide(&mut cluster, &real, 3000);
     assert!(matches!(&late, Answer::SwitchOver(checked) if checked.servers().is_none()), "{late:?}");
 }

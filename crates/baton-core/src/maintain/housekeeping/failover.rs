@@ -239,7 +239,7 @@ pub fn fences(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> 
     };
     let lost = record.left().chain([&record.old_primary]).collect::<BTreeSet<_>>();
     let open = |addr: &&ServerAddr| {
-        let seen = snapshot.servers.get(*addr).and_then(|state| state.answering());
+        let seen = snapshot.answering(addr);
         let exempt = is_spared(snapshot, policy, addr) || snapshot.primary.as_ref() == Some(*addr);
         let seen = seen.filter(|seen| !record.releases(seen, policy));
         let lost = |seen: &Observation| !seen.channels.is_empty() || record.missed_by(seen);
@@ -261,7 +261,7 @@ pub(super) fn leftover(
     let promoted = record.phase.promoted() && record.new_primary.as_ref() == Some(addr) && !record.cause.reopens();
     let forget = Action::ForgetSource.name();
     let forgot = |step: &StepRecord| step.server == *addr && step.step == forget && step.outcome == Outcome::Done;
-    let old = snapshot.servers.get(&record.old_primary).and_then(|state| state.answering());
+    let old = snapshot.answering(&record.old_primary);
     let idle = !seen.settings.writable() && old.is_none_or(|old| !old.settings.writable());
     let left = |channel: &Channel| {
         let runs = channel.receiver == Receiver::Running && !idle;

@@ -63,9 +63,9 @@ pub(super) fn due(
 pub(crate) fn may_be_replaced(snapshot: &Snapshot, last: Option<&Recovery>, primary: &ServerAddr) -> bool {
     let promoted = last.filter(|record| record.phase.promoted() && !record.cause.reopens());
     let replaced = |addr: &ServerAddr| promoted.is_some_and(|record| record.old_primary == *addr);
-    let acts = |seen: &Observation| seen.settings.writable() && seen.channels.is_empty();
+    let acts_as_primary = |seen: &Observation| seen.settings.writable() && seen.channels.is_empty();
     let mut others = snapshot.servers.iter().filter(|(addr, _)| *addr != primary && !replaced(addr));
-    others.any(|(_, state)| state.answering().is_some_and(acts))
+    others.any(|(_, state)| state.answering().is_some_and(acts_as_primary))
 }
 
 /// Checks whether the primary has, and can send, every transaction in a replica's relay log.

@@ -24,7 +24,7 @@ const DUPLICATE_KEY: u32 = 1062;
 ///
 /// The primary may not be writable yet, so the caller must not run them without checking that.
 pub fn adoptions(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) -> Vec<PlannedAction> {
-    let primary = snapshot.primary.as_ref().filter(|addr| acts(policy, last, addr));
+    let primary = snapshot.primary.as_ref().filter(|addr| may_act(policy, last, addr));
     let Some((server, primary)) = primary.and_then(|addr| Some((addr, snapshot.last(addr)?))) else {
         return Vec::new();
     };
@@ -32,7 +32,7 @@ pub fn adoptions(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>) 
         let seen = state.answering().filter(|seen| is_mysql(seen) && is_mysql(primary) && seen.settings.closed())?;
         let set = primary.not_originated(&state.errant.intersect(&seen.executed).subtract(&primary.executed));
         let few = (1..=Action::ADOPTED_MAX).contains(&set.count());
-        (few && acts(policy, last, from)).then(|| PlannedAction {
+        (few && may_act(policy, last, from)).then(|| PlannedAction {
             server: server.clone(),
             action: Action::AdoptOwnTransactions { from: from.clone(), set },
             reason: "another server has errant transactions, which Baton itself may have written",
@@ -48,7 +48,7 @@ pub(super) fn skips(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery
         !channel.applier_running && channel.applier_error.as_ref().is_some_and(|error| error.code == DUPLICATE_KEY)
     };
     let due = |(addr, state): (&ServerAddr, &ServerState)| {
-        let seen = state.answering().filter(|seen| is_mysql(seen) && acts(policy, last, addr))?;
+        let seen = state.answering().filter(|seen| is_mysql(seen) && may_act(policy, last, addr))?;
         matches!(&seen.channels[..], [channel] if duplicate(channel)).then(|| PlannedAction {
             server: addr.clone(),
             action: Action::SkipOwnDuplicate { executed: seen.executed.clone() },
@@ -59,7 +59,7 @@ pub(super) fn skips(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery
 }
 
 /// Returns whether Baton may change a server. It may not if it has only ever observed the cluster.
-fn acts(policy: &Policy, last: Option<&Recovery>, addr: &ServerAddr) -> bool {
+fn may_act(policy: &Policy, last: Option<&Recovery>, addr: &ServerAddr) -> bool {
     (policy.may_release_commits() || last.is_some()) && !policy.paused && policy.exclusion_reason(addr).is_none()
 }
 

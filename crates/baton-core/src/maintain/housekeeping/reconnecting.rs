@@ -27,14 +27,14 @@ pub(super) fn due(
     // An action affects all of the cluster's channels on the server, so require exactly one.
     let [channel] = &seen.channels[..] else { return None };
     let source = snapshot.source_of(channel)?;
-    let acts = policy.may_release_commits() || policy.repair_replicas || last.is_some();
+    let may_act = policy.may_release_commits() || policy.repair_replicas || last.is_some();
     // Leave stopped threads alone, because a user may have stopped them on purpose.
     let tries = channel.receiver == Receiver::Connecting && channel.applier_running && channel.auto_position;
     let keeps = seen.identity.version.can_repoint_receiver_alone() || channel.drained(&seen.executed);
     let missed = misses(addr, channel, source, policy)
         && retry_failed(snapshot, (addr, seen), channel, source, policy.detection.answer_ms);
     // Never repoint a replica to a primary that has been replaced.
-    (acts && tries && keeps && missed && snapshot.leads_to(source, primary)).then(|| PlannedAction {
+    (may_act && tries && keeps && missed && snapshot.leads_to(source, primary)).then(|| PlannedAction {
         server: addr.clone(),
         action: Action::Repoint { source: source.clone(), semi_sync: None },
         reason: "the pod of the replica's source was recreated with a new IP address",

@@ -20,7 +20,7 @@ pub fn after_rollback(snapshot: &Snapshot, policy: &Policy, unresolved: Option<&
     let rolled_back = |it: &&Recovery| it.phase == Phase::Failed && it.cause.is_switchover() && it.left().count() > 0;
     let Some(record) = unresolved.filter(rolled_back) else { return Vec::new() };
     let mut record = record.clone().readdressed(snapshot, policy);
-    let responding = |addr: &ServerAddr| snapshot.servers.get(addr)?.answering();
+    let responding = |addr: &ServerAddr| snapshot.answering(addr);
     let kept = snapshot.primary.as_ref().filter(|addr| **addr == record.old_primary);
     let Some(primary) = kept.zip(kept.and_then(responding)).filter(|(_, seen)| seen.settings.writable()) else {
         return Vec::new();

@@ -57,7 +57,7 @@ fn correction(
     // Other versions must apply their relay log first, which is never empty under a steady load.
     let is_current = channel.drained(&seen.executed) || channel.seconds_behind == Some(0) && channel.delay_s == 0;
     let keeps_relay_log = is_current || seen.identity.version.can_change_receiver_alone();
-    let healthy = channel.receiver == Receiver::Running && channel.applier_running && keeps_relay_log;
+    let healthy = channel.replicates() && keeps_relay_log;
     (wrong && healthy).then(|| PlannedAction {
         server: addr.clone(),
         action: Action::EnforceReplicationSettings { heartbeat_ms: wanted_ms, net_timeout_s },

@@ -22,7 +22,7 @@ pub fn succession(snapshot: &Snapshot, policy: &Policy, last: Option<&Recovery>)
     let known = snapshot.ledger.newest().filter(|known| known.source != *primary)?;
     let made = |last: &&Recovery| last.phase.promoted() && last.new_primary.as_ref() == Some(primary);
     let last = last.filter(made).filter(|last| last.wait_count > 0)?;
-    snapshot.servers.get(primary)?.answering().filter(|seen| !seen.settings.writable())?;
+    snapshot.answering(primary).filter(|seen| !seen.settings.writable())?;
     let acks = |(_, state): &(&ServerAddr, &ServerState)| {
         state.last.as_ref().is_some_and(|seen| seen.semi_sync.replica_enabled == Some(true))
     };

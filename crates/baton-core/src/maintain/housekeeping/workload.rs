@@ -33,7 +33,7 @@ pub(super) fn due(
     let workload = &snapshot.workload;
     let moving = workload.moving_since.is_some() && (workload.by_recovery || promoted.is_some());
     let old = promoted.map(|record| &record.old_primary).filter(|old| *old != primary.0);
-    let old = old.and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
+    let old = old.and_then(|addr| Some((addr, snapshot.answering(addr)?)));
     let planned = |action, reason| PlannedAction { server: primary.0.clone(), action, reason };
 
     // Wait until the new primary has no channel to the old one, because an outside feed may need that channel's name.

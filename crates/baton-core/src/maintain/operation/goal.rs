@@ -5,12 +5,9 @@ use super::{MAKE_WRITABLE_MS, Next, OperationRun, Task};
 use crate::{
     diagnose::quarantine,
     failover::{recovery::Recovery, reopen},
-    maintain::{
-        housekeeping::{PlannedAction, has_rejoined},
-        relocation,
-    },
+    maintain::{housekeeping::has_rejoined, relocation},
     model::{
-        action::Action,
+        action::{Action, PlannedAction},
         durability::Durability,
         id::ServerAddr,
         observation::{Channel, Observation, Receiver, SemiSyncSource},
@@ -133,7 +130,7 @@ impl<'a> Context<'a> {
         let connected = |channel: &Channel| {
             channel.receiver == Receiver::Running && self.snapshot.source_of(channel) == Some(self.primary.0)
         };
-        let seen = self.snapshot.servers.get(addr).and_then(|state| state.answering());
+        let seen = self.snapshot.answering(addr);
         seen.is_some_and(|seen| seen.semi_sync.replica_active && seen.channels.iter().any(connected))
     }
 
@@ -257,7 +254,7 @@ impl<'a> Context<'a> {
     /// exported from its binary logs.
     fn purge(&self, addr: &ServerAddr, seen: &Observation, to: String, acted: bool) -> Next {
         let reads = |replica: &&ServerAddr| {
-            let seen = self.snapshot.servers.get(*replica).and_then(|state| state.answering());
+            let seen = self.snapshot.answering(replica);
             seen.is_some_and(|seen| seen.channels.iter().all(|channel| channel.receiver == Receiver::Running))
         };
         match self.topology.replicas(addr).find(|replica| !reads(replica)) {

@@ -7,12 +7,9 @@ use super::{
     goal::{Context, act, done, refuse},
 };
 use crate::{
-    maintain::{
-        housekeeping::PlannedAction,
-        relocation::{Obstacle, obstacle, toward, without_acks},
-    },
+    maintain::relocation::{Obstacle, obstacle, toward, without_acks},
     model::{
-        action::Action,
+        action::{Action, PlannedAction},
         id::ServerAddr,
         observation::{Channel, Observation, Receiver},
         snapshot::contact::no_connection,

@@ -4,7 +4,7 @@
 use super::{CloneProbe, DecisionInputs, Facts, Refusal, check_plugin, check_privileges, waits};
 use crate::model::{
     id::ServerAddr,
-    observation::{Channel, Observation, Receiver},
+    observation::{Channel, Observation},
     snapshot::extra,
     version::Version,
 };
@@ -69,7 +69,7 @@ fn check_replica(
     seen: &CloneProbe,
     (primary_addr, primary): (&ServerAddr, &CloneProbe),
 ) -> Result<u64, String> {
-    let probe = &seen.look;
+    let probe = &seen.observation;
     if let Some(reason) = inputs.policy.exclusion_reason(addr) {
         return Err(reason.to_owned());
     }
@@ -82,12 +82,12 @@ fn check_replica(
             "not a direct replica of the primary"
         }
         () if !probe.outside.channels.is_empty() => "replication channel from outside the cluster",
-        () if !runs(channel) => "receiver thread or applier thread is not running",
+        () if !channel.replicates() => "receiver thread or applier thread is not running",
         () if !channel.auto_position => "GTID auto-positioning is off",
         () if channel.filtered => "replication is filtered",
         () if channel.delay_s > 0 => "replication is delayed",
         () if !probe.settings.read_only => "read_only is off",
-        () if !extra(probe, &primary.look).is_some_and(|errant| errant.is_empty()) => "errant transactions",
+        () if !extra(probe, &primary.observation).is_some_and(|errant| errant.is_empty()) => "errant transactions",
         () if lags(channel) => "replication lag is unknown or too high",
         () => return Ok(channel.seconds_behind.unwrap_or_default()),
     };
@@ -95,11 +95,7 @@ fn check_replica(
 }
 
 fn uuid(seen: &CloneProbe) -> &str {
-    &seen.look.identity.uuid
-}
-
-fn runs(channel: &Channel) -> bool {
-    channel.receiver == Receiver::Running && channel.applier_running
+    &seen.observation.identity.uuid
 }
 
 fn lags(channel: &Channel) -> bool {
@@ -113,11 +109,11 @@ fn check_compatibility(
     recipient: &CloneProbe,
     primary: &CloneProbe,
 ) -> Result<(), Refusal> {
-    let (probe, version) = (&donor.look, recipient.look.identity.version);
+    let (probe, version) = (&donor.observation, recipient.observation.identity.version);
     if addr.host().contains(':') {
         return Err(waits(format!("{addr} is an IPv6 address, which CLONE does not support")));
     }
-    if probe.identity.uuid == recipient.look.identity.uuid {
+    if probe.identity.uuid == recipient.observation.identity.uuid {
         return Err(waits(format!("{addr} has the same server_uuid as the server to rebuild")));
     }
     if !can_clone(probe.identity.version, version) {
@@ -137,7 +133,7 @@ fn check_compatibility(
             "{addr} has non-InnoDB tables such as {table}, which CLONE leaves empty; convert them to InnoDB"
         )));
     }
-    if !primary_has_binlogs(probe, &primary.look) {
+    if !primary_has_binlogs(probe, &primary.observation) {
         return Err(waits(format!("the primary has purged binary logs that a clone of {addr} would need")));
     }
     check_plugin(addr, &donor.facts)?;

@@ -65,8 +65,8 @@ fn fixture() -> Fixture {
     }
     let snapshot = cluster.look();
     let seen = |name: &str| {
-        let look = snapshot.servers[&addr(name)].last.clone().unwrap();
-        (addr(name), Ok(CloneProbe { look, facts: facts() }))
+        let observation = snapshot.servers[&addr(name)].last.clone().unwrap();
+        (addr(name), Ok(CloneProbe { observation, facts: facts() }))
     };
     let mut spec = policy();
     spec.failover.rebuild = true;
@@ -143,7 +143,7 @@ fn old_primary_is_rebuilt_if_all_preconditions_hold() {
     assert_eq!((plan.recipient, plan.uuid), (addr("x"), uuid(4)));
     assert_eq!((plan.donor, plan.note), (addr("r1"), String::new()));
     assert_eq!(plan.extra, transactions(4, 3));
-    assert_eq!(plan.allowed, fixture.probe_results[&addr("x")].as_ref().unwrap().look.executed);
+    assert_eq!(plan.allowed, fixture.probe_results[&addr("x")].as_ref().unwrap().observation.executed);
 }
 
 #[test]
@@ -203,17 +203,17 @@ fn rebuild_requires_a_writable_primary() {
         ("p:3306 has not been probed", |fixture| drop(fixture.probe_results.remove(&addr("p")))),
         ("the primary p:3306 is not writable, or is itself a replica", |fixture| fixture.writable = false),
         ("the primary p:3306 is not writable, or is itself a replica", |fixture| {
-            fixture.seen("p").look.settings.read_only = true
+            fixture.seen("p").observation.settings.read_only = true
         }),
         ("the primary p:3306 is not writable, or is itself a replica", |fixture| {
-            let channel = fixture.seen("r1").look.channels[0].clone();
-            fixture.seen("p").look.channels.push(channel);
+            let channel = fixture.seen("r1").observation.channels[0].clone();
+            fixture.seen("p").observation.channels.push(channel);
         }),
         ("the primary p:3306 has too few semi-sync replicas to commit", |fixture| {
             let mut cluster = Cluster::primary_and_replicas(1);
             cluster.semi_sync(1);
             let source = cluster.server("p").observation.semi_sync.source.clone().unwrap();
-            fixture.seen("p").look.semi_sync.source = Some(SemiSyncSource { clients: 0, ..source });
+            fixture.seen("p").observation.semi_sync.source = Some(SemiSyncSource { clients: 0, ..source });
         }),
     ];
     for (reason, change) in cases {
@@ -228,10 +228,10 @@ fn rebuild_is_refused_if_the_server_changed_since_its_quarantine() {
             drop(fixture.probe_results.insert(addr("x"), Err("gone".to_owned())))
         }),
         ("the MySQL version of x:3306 has changed", |fixture| {
-            fixture.seen("x").look.identity.version = "9.7.5".parse().unwrap();
+            fixture.seen("x").observation.identity.version = "9.7.5".parse().unwrap();
         }),
-        ("super_read_only is off on x:3306", |fixture| fixture.seen("x").look.settings.super_read_only = false),
-        ("super_read_only is off on x:3306", |fixture| fixture.seen("x").look.settings.read_only = false),
+        ("super_read_only is off on x:3306", |fixture| fixture.seen("x").observation.settings.super_read_only = false),
+        ("super_read_only is off on x:3306", |fixture| fixture.seen("x").observation.settings.read_only = false),
         (
             "x:3306 filters its binary log (binlog-do-db, binlog-ignore-db), so the export may be incomplete",
             |fixture| fixture.seen("x").facts.binlog_filtered = true,
@@ -240,48 +240,52 @@ fn rebuild_is_refused_if_the_server_changed_since_its_quarantine() {
             let mut cluster = Cluster::primary_and_replicas(1);
             cluster.semi_sync(1);
             let source = cluster.server("p").observation.semi_sync.source.clone().unwrap();
-            fixture.seen("x").look.semi_sync.source = Some(SemiSyncSource { waiting: 1, ..source });
+            fixture.seen("x").observation.semi_sync.source = Some(SemiSyncSource { waiting: 1, ..source });
         }),
         ("the applier thread is running on x:3306", |fixture| {
-            let channel = fixture.seen("r1").look.channels[0].clone();
-            fixture.seen("x").look.channels.push(channel);
+            let channel = fixture.seen("r1").observation.channels[0].clone();
+            fixture.seen("x").observation.channels.push(channel);
         }),
         ("db-9 replicates from x:3306 or reads its binary logs", |fixture| {
             let replica = Downstream { host: "db-9".to_owned(), port: None, server_id: None, uuid: None };
-            fixture.seen("x").look.downstream.push(replica);
+            fixture.seen("x").observation.downstream.push(replica);
         }),
-        ("r2:3306 replicates from x:3306", |fixture| fixture.seen("r2").look.channels[0].source_uuid = Some(uuid(4))),
-        ("r2:3306 replicates from x:3306", |fixture| fixture.seen("r2").look.channels[0].source = Some(addr("x"))),
+        ("r2:3306 replicates from x:3306", |fixture| {
+            fixture.seen("r2").observation.channels[0].source_uuid = Some(uuid(4))
+        }),
+        ("r2:3306 replicates from x:3306", |fixture| {
+            fixture.seen("r2").observation.channels[0].source = Some(addr("x"))
+        }),
         // The recipient is also known under a second address.
         ("p:3306 has the same server_uuid as the server to rebuild", |fixture| {
-            fixture.seen("p").look.identity.uuid = uuid(4)
+            fixture.seen("p").observation.identity.uuid = uuid(4)
         }),
         ("r1:3306 has the same server_uuid as the server to rebuild", |fixture| {
-            fixture.seen("r1").look.identity.uuid = uuid(4)
+            fixture.seen("r1").observation.identity.uuid = uuid(4)
         }),
         ("the errant transactions on x:3306 differ from the exported set", |fixture| {
-            let look = &mut fixture.seen("x").look;
-            look.executed = look.executed.union(&transactions(4, 4));
+            let observation = &mut fixture.seen("x").observation;
+            observation.executed = observation.executed.union(&transactions(4, 4));
         }),
         ("the errant transactions on x:3306 differ from the exported set", |fixture| {
-            let look = &mut fixture.seen("p").look;
-            look.executed = look.executed.union(&transactions(4, 1));
+            let observation = &mut fixture.seen("p").observation;
+            observation.executed = observation.executed.union(&transactions(4, 1));
         }),
     ];
     for (reason, change) in cases {
         assert_eq!(refusal(change), reason);
     }
     let received = refusal(|fixture| {
-        let mut channel = fixture.seen("r1").look.channels[0].clone();
+        let mut channel = fixture.seen("r1").observation.channels[0].clone();
         (channel.receiver, channel.applier_running, channel.received) = (Receiver::Stopped, false, transactions(9, 5));
-        fixture.seen("x").look.channels.push(channel);
+        fixture.seen("x").observation.channels.push(channel);
     });
     assert_eq!(received, "the old primary's relay log has transactions that the primary lacks");
     for replaced in [None, Some(uuid(5))] {
         let message = refusal(|fixture| fixture.replaced = replaced);
         assert_eq!(message, "the MysqlFailover does not identify x:3306 (by server_uuid) as the old primary");
     }
-    let order = refusal(|fixture| fixture.seen("x").look.at = fixture.seen("x").look.at.plus_ms(1000));
+    let order = refusal(|fixture| fixture.seen("x").observation.at = fixture.seen("x").observation.at.plus_ms(1000));
     assert_eq!(order, "the primary was not probed after x:3306; retrying");
 }
 
@@ -316,34 +320,36 @@ fn donor_is_a_current_replica_without_errant_transactions() {
         ("probe failed: gone", |fixture| drop(fixture.probe_results.insert(addr("r1"), Err("gone".to_owned())))),
         ("the server is under maintenance", |fixture| assert!(fixture.policy.maintenance.insert(addr("r1")))),
         ("the server is being rebuilt", |fixture| assert!(fixture.policy.rebuilding.insert(addr("r1")))),
-        ("not exactly one replication channel", |fixture| fixture.seen("r1").look.channels.clear()),
+        ("not exactly one replication channel", |fixture| fixture.seen("r1").observation.channels.clear()),
         ("not a direct replica of the primary", |fixture| {
-            let channel = &mut fixture.seen("r1").look.channels[0];
+            let channel = &mut fixture.seen("r1").observation.channels[0];
             (channel.source, channel.source_uuid) = (Some(addr("r2")), Some(uuid(3)));
         }),
         ("receiver thread or applier thread is not running", |fixture| {
-            fixture.seen("r1").look.channels[0].receiver = Receiver::Connecting
+            fixture.seen("r1").observation.channels[0].receiver = Receiver::Connecting
         }),
         ("receiver thread or applier thread is not running", |fixture| {
-            fixture.seen("r1").look.channels[0].applier_running = false
+            fixture.seen("r1").observation.channels[0].applier_running = false
         }),
-        ("GTID auto-positioning is off", |fixture| fixture.seen("r1").look.channels[0].auto_position = false),
-        ("replication is filtered", |fixture| fixture.seen("r1").look.channels[0].filtered = true),
-        ("replication is delayed", |fixture| fixture.seen("r1").look.channels[0].delay_s = 1),
-        ("read_only is off", |fixture| fixture.seen("r1").look.settings.read_only = false),
+        ("GTID auto-positioning is off", |fixture| fixture.seen("r1").observation.channels[0].auto_position = false),
+        ("replication is filtered", |fixture| fixture.seen("r1").observation.channels[0].filtered = true),
+        ("replication is delayed", |fixture| fixture.seen("r1").observation.channels[0].delay_s = 1),
+        ("read_only is off", |fixture| fixture.seen("r1").observation.settings.read_only = false),
         ("errant transactions", |fixture| {
-            let look = &mut fixture.seen("r1").look;
-            look.executed = look.executed.union(&transactions(2, 1));
+            let observation = &mut fixture.seen("r1").observation;
+            observation.executed = observation.executed.union(&transactions(2, 1));
         }),
-        ("replication lag is unknown or too high", |fixture| fixture.seen("r1").look.channels[0].seconds_behind = None),
         ("replication lag is unknown or too high", |fixture| {
-            fixture.seen("r1").look.channels[0].seconds_behind = Some(11)
+            fixture.seen("r1").observation.channels[0].seconds_behind = None
+        }),
+        ("replication lag is unknown or too high", |fixture| {
+            fixture.seen("r1").observation.channels[0].seconds_behind = Some(11)
         }),
     ];
     for (reason, change) in changes {
         let (chosen, note) = donor(|fixture| {
             change(fixture);
-            fixture.seen("r2").look.channels[0].filtered = true;
+            fixture.seen("r2").observation.channels[0].filtered = true;
         });
         assert_eq!(chosen, "p:3306", "{reason}");
         assert!(note.contains(&format!("r1:3306: {reason}")), "{reason}: {note}");
@@ -372,18 +378,18 @@ fn donor_and_recipient_must_be_compatible() {
         "unfit: p:3306 has non-InnoDB tables such as app.log, which CLONE leaves empty; convert \
          them to InnoDB"
     );
-    let other = all(|seen| seen.look.identity.version = "9.6.0".parse().unwrap());
+    let other = all(|seen| seen.observation.identity.version = "9.6.0".parse().unwrap());
     assert_eq!(other, "cannot clone p:3306 (MySQL 9.6.0) to MySQL 9.7.4");
-    let purged = all(|seen| seen.look.purged = transactions(1, 1_000_000));
+    let purged = all(|seen| seen.observation.purged = transactions(1, 1_000_000));
     assert_eq!(purged, "the primary has purged binary logs that a clone of p:3306 would need");
     let of = |from: &str, to: &str| {
         let (from, to): (crate::model::version::Version, crate::model::version::Version) =
             (from.parse().unwrap(), to.parse().unwrap());
         let mut fixture = fixture();
         for name in ["p", "r1", "r2"] {
-            fixture.seen(name).look.identity.version = from;
+            fixture.seen(name).observation.identity.version = from;
         }
-        (fixture.seen("x").look.identity.version, fixture.one.version) = (to, to);
+        (fixture.seen("x").observation.identity.version, fixture.one.version) = (to, to);
         fixture.plan().is_ok()
     };
     assert!(of("8.0.27", "8.0.27") && of("8.0.37", "8.0.39") && of("8.4.1", "8.4.3") && of("9.7.5", "9.7.4"));

@@ -10,12 +10,12 @@ use super::{Fate, Plan, Tried, plan};
 use crate::{
     diagnose::analysis::Analysis,
     failover::{
-        hook::{self, HookSpec},
+        hook,
         recovery::{Cause, Evidence, FailedRole, Outcome, Phase, Recovery, StepRecord, Timings, Verdict},
     },
-    maintain::housekeeping::PlannedAction,
     model::{
-        action::{Action, ActionError},
+        action::{Action, ActionError, PlannedAction},
+        hook::HookSpec,
         id::{Epoch, ServerAddr},
         observation::{Channel, Receiver},
         policy::Policy,
@@ -209,7 +209,7 @@ impl RelocationRun {
         self.tried.astray.clear();
         self.tried.moved.clear();
         for addr in &self.wanted {
-            let Some(seen) = snapshot.servers.get(addr).and_then(|state| state.answering()) else { continue };
+            let Some(seen) = snapshot.answering(addr) else { continue };
             let Some((channel, source)) = seen.channels.iter().find_map(|one| Some((one, snapshot.source_of(one)?)))
             else {
                 continue;
@@ -232,7 +232,7 @@ impl RelocationRun {
     fn settled(&self, snapshot: &Snapshot) -> bool {
         let connected = |channel: &Channel| channel.receiver == Receiver::Running;
         self.tried.moved.iter().all(|addr| {
-            let seen = snapshot.servers.get(addr).and_then(|state| state.answering());
+            let seen = snapshot.answering(addr);
             seen.is_some_and(|seen| seen.channels.iter().all(connected))
         })
     }

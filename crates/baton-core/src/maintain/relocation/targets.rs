@@ -7,7 +7,7 @@ use crate::{
     model::{
         gtid::GtidSet,
         id::ServerAddr,
-        observation::{GtidMode, Observation, Receiver},
+        observation::{GtidMode, Observation},
         policy::{Policy, PromotionRule},
         snapshot::Snapshot,
         topology::Topology,
@@ -30,7 +30,7 @@ pub(super) struct Context<'a> {
 
 impl<'a> Context<'a> {
     pub(super) fn answering(&self, addr: &ServerAddr) -> Option<&'a Observation> {
-        self.snapshot.servers.get(addr)?.answering()
+        self.snapshot.answering(addr)
     }
 
     /// Returns the other replicas of the failed server's source.
@@ -131,5 +131,5 @@ impl<'a> Context<'a> {
 
 /// Returns whether the receiver and the applier of every channel are running.
 fn replicates(seen: &Observation) -> bool {
-    seen.channels.iter().all(|channel| channel.receiver == Receiver::Running && channel.applier_running)
+    seen.channels.iter().all(|channel| channel.replicates())
 }

@@ -3,10 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    maintain::housekeeping::PlannedAction,
-    model::{id::ServerAddr, time::Mono},
-};
+use crate::model::{action::PlannedAction, id::ServerAddr, time::Mono};
 
 /// Minimum duration of a problem before the first repair, in milliseconds. A user may be working on the server.
 const FIRST_DELAY_MS: u64 = 10_000;

@@ -118,7 +118,8 @@ fn lacks_acks(cx: &Context<'_>, source: &SemiSyncSource, wanted: &BTreeSet<Serve
     let limit_ms = if receives { RECEIVING_MS } else { SILENT_MS };
     // No commit shows whether a silent replica still sends ACKs. The next one could be a `GRANT`, whose wait blocks all
     // logins (M13).
-    let is_silent = |state: &ServerState| state.mute_since.is_some_and(|at| cx.seen.began().since_ms(at) >= IDLE_MS);
+    let is_silent =
+        |state: &ServerState| state.unresponsive_since.is_some_and(|at| cx.seen.began().since_ms(at) >= IDLE_MS);
     let is_idle = cx.snapshot.servers.get(cx.primary).is_some_and(|it| it.checkpoints.idle_ms(cx.seen) >= IDLE_MS);
     replicas().all(is_out) && (source.clients == 0 || source.waiting > 0)
         || is_idle && replicas().any(|(_, it)| is_silent(it)) && replicas().all(|it| is_silent(it.1) || is_out(it))
@@ -156,7 +157,7 @@ pub(crate) fn disconnections(snapshot: &Snapshot, policy: &Policy) -> Vec<Planne
     let Some(known) = cx.recorded().filter(|known| cx.attached(&known.ackers) > 0) else { return Vec::new() };
     let disconnect = |addr: &ServerAddr| {
         let state = snapshot.servers.get(addr).filter(|state| state.unlisted.is_none())?;
-        state.mute_since.filter(|since| snapshot.at.since_ms(*since) >= DISCONNECT_MS)?;
+        state.unresponsive_since.filter(|since| snapshot.at.since_ms(*since) >= DISCONNECT_MS)?;
         let seen = state.last.as_ref()?;
         let names = [addr.host().to_owned(), seen.identity.hostname.clone()];
         let hosts = seen.setup.ip_addresses.iter().cloned().chain(names).collect();

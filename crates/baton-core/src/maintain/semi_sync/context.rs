@@ -34,7 +34,7 @@ impl<'a> Context<'a> {
     /// is unknown or unreachable.
     pub(super) fn of(snapshot: &'a Snapshot, policy: &'a Policy) -> Option<Self> {
         let primary = snapshot.primary.as_ref()?;
-        let seen = snapshot.servers.get(primary)?.answering()?;
+        let seen = snapshot.answering(primary)?;
         Some(Self { snapshot, policy, spec: policy.semi_sync?, primary, seen })
     }
 
@@ -88,7 +88,7 @@ impl<'a> Context<'a> {
     pub(super) fn attached<'b>(&self, ackers: impl IntoIterator<Item = &'b ServerAddr>) -> usize {
         let named = self.seen.semi_sync.source.as_ref().and_then(|source| source.replicas.as_ref());
         let attached = |addr: &&ServerAddr| {
-            let seen = self.snapshot.servers.get(*addr).and_then(|state| state.answering());
+            let seen = self.snapshot.answering(addr);
             seen.is_some_and(|seen| {
                 self.acknowledges(seen) && named.is_none_or(|named| named.contains(&seen.identity.uuid))
             })

@@ -106,7 +106,7 @@ fn substitutes(cx: &Context<'_>) -> Option<Membership> {
     let known = cx.recorded().filter(|_| opens)?;
     // Every persisted semi-sync replica must be reachable. Otherwise a substitute would be assumed to have commits that
     // only the unreachable replica acknowledged. That does not matter if the primary itself is proven to have them.
-    let responds = |addr: &ServerAddr| cx.snapshot.servers.get(addr).is_some_and(|it| it.answering().is_some());
+    let responds = |addr: &ServerAddr| cx.snapshot.answering(addr).is_some();
     let self_reliant = has_its_commits(cx.snapshot, cx.policy, cx.primary);
     let usable =
         |seen: &Observation| !lacks_logs(seen, cx.seen) && (!self_reliant || cx.seen.executed.contains(&seen.total()));

@@ -28,7 +28,7 @@ pub(super) fn plan(snapshot: &Snapshot, policy: &Policy, known: &Membership) -> 
     if found.is_none() && known.persisted_read_only.is_empty() {
         return erase;
     }
-    let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.servers.get(addr)?.answering()?)));
+    let primary = snapshot.primary.as_ref().and_then(|addr| Some((addr, snapshot.answering(addr)?)));
     let is_probed = snapshot.servers.values().all(|state| state.reach() != Reach::Unknown);
     let Some(primary) = primary.filter(|_| is_probed) else { return Plan::default() };
     let is_protected = known.protection.as_ref().is_some_and(|protection| protection.protected);

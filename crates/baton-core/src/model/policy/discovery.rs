@@ -1,21 +1,19 @@
 //! The settings for discovering servers.
 
-use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use super::patterns;
+use super::patterns::Pattern;
 use crate::model::{id::ServerAddr, network::Network};
 
 /// Settings for discovering servers that the spec does not list.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Discovery {
     /// Whether to add the sources and replicas that members report.
     pub follow: bool,
     /// The method for listing a server's replicas.
     pub from: DiscoverFrom,
     /// Patterns for addresses (`host:port`) that discovery never adds.
-    #[serde(with = "patterns")]
-    pub ignore: Vec<Regex>,
+    pub ignore: Vec<Pattern>,
     /// Networks that discovered servers must be in. With an empty list, the subnets of the members apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub networks: Vec<Network>,

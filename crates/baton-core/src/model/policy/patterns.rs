@@ -44,6 +44,38 @@ pub enum PatternError {
     TooMuchUnicode,
 }
 
+/// A compiled pattern. Two patterns are equal if they were reduced to the same expression.
+#[derive(Debug, Clone)]
+pub struct Pattern(Regex);
+
+impl Pattern {
+    /// Returns whether the pattern matches a part of `text`.
+    pub fn is_match(&self, text: &str) -> bool {
+        self.0.is_match(text)
+    }
+}
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.as_str() == other.0.as_str()
+    }
+}
+
+impl Eq for Pattern {}
+
+impl Serialize for Pattern {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.0.as_str())
+    }
+}
+
+impl<'de> Deserialize<'de> for Pattern {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        Compiler::default().compile(&text).map_err(|error| D::Error::custom(format_args!("{text:?} {error}")))
+    }
+}
+
 /// Compiles the regular expressions of one spec field, which share the size limits.
 #[derive(Debug, Default)]
 pub struct Compiler {
@@ -53,7 +85,7 @@ pub struct Compiler {
 
 impl Compiler {
     /// Compiles a case-insensitive pattern for a host or `host:port` as `ServerAddr` prints it.
-    pub fn compile(&mut self, pattern: &str) -> Result<Regex, PatternError> {
+    pub fn compile(&mut self, pattern: &str) -> Result<Pattern, PatternError> {
         let (reduced, size) = reduce(&self.parse(pattern)?);
         self.size = self.size.saturating_add(size);
         if self.size > SIZE_MAX {
@@ -61,7 +93,7 @@ impl Compiler {
         }
         // The reduced pattern can have a group where the original has none.
         let built = RegexBuilder::new(&reduced).dfa_size_limit(CACHE_MAX).nest_limit(512).build();
-        built.map_err(|error| match error {
+        built.map(Pattern).map_err(|error| match error {
             regex::Error::CompiledTooBig(_) => PatternError::TooLarge,
             _ => PatternError::Syntax,
         })
@@ -137,32 +169,6 @@ fn contains(class: &Class, c: char) -> bool {
     }
 }
 
-pub(super) fn serialize<S: Serializer>(patterns: &[Regex], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(patterns.iter().map(Regex::as_str))
-}
-
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Regex>, D::Error> {
-    Vec::<String>::deserialize(deserializer)?.iter().map(|text| restore(text)).collect()
-}
-
-/// Compiles a pattern while a [`Policy`](super::Policy) is deserialized.
-fn restore<E: Error>(text: &str) -> Result<Regex, E> {
-    Compiler::default().compile(text).map_err(|error| E::custom(format_args!("{text:?} {error}")))
-}
-
-/// Serialization of an optional pattern.
-pub(super) mod one {
-    use super::{Deserialize, Deserializer, Regex, Serialize, Serializer, restore};
-
-    pub(crate) fn serialize<S: Serializer>(pattern: &Option<Regex>, serializer: S) -> Result<S::Ok, S::Error> {
-        pattern.as_ref().map(Regex::as_str).serialize(serializer)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Regex>, D::Error> {
-        Option::<String>::deserialize(deserializer)?.map(|text| restore(&text)).transpose()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -185,11 +191,11 @@ mod tests {
     fn assert_equivalent(pattern: &str) {
         let original = RegexBuilder::new(pattern).case_insensitive(true).size_limit(1 << 26).build().unwrap();
         let reduced = Compiler::default().compile(pattern).unwrap();
-        let restored = Compiler::default().compile(reduced.as_str()).unwrap();
+        let restored = Compiler::default().compile(reduced.0.as_str()).unwrap();
         for address in ADDRESSES.map(|text| text.parse::<ServerAddr>().unwrap().to_string()) {
             let expected = original.is_match(&address);
-            assert_eq!(reduced.is_match(&address), expected, "{pattern} as {reduced} on {address}");
-            assert_eq!(restored.is_match(&address), expected, "{pattern} as {restored} on {address}");
+            assert_eq!(reduced.is_match(&address), expected, "{pattern} as {reduced:?} on {address}");
+            assert_eq!(restored.is_match(&address), expected, "{pattern} as {restored:?} on {address}");
         }
     }
 
@@ -218,6 +224,13 @@ mod tests {
         ] {
             assert_equivalent(pattern);
         }
+    }
+
+    #[test]
+    fn patterns_are_compared_by_their_expression() {
+        let compile = |pattern| Compiler::default().compile(pattern).unwrap();
+        assert_eq!(compile("^DB-1"), compile("^db-1"));
+        assert_ne!(compile("^db-1"), compile("^db-2"));
     }
 
     #[test]

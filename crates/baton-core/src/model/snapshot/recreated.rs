@@ -7,7 +7,7 @@ impl ServerState {
     /// Merges this state from the server's old address with `here`, the newer state from its new address.
     pub fn merge_recreated(mut self, here: Self) -> Self {
         // The pod was recreated, so count it as having been down even if no probe failed.
-        (self.named, self.failure, self.mute_looks) = (here.named, None, self.mute_looks.max(1));
+        (self.named, self.failure, self.unresponsive_probes) = (here.named, None, self.unresponsive_probes.max(1));
         let seen = here.last.map(|seen| Ok(Box::new(seen)));
         seen.into_iter().chain(here.failure.map(Err)).for_each(|probe| self.apply(probe));
         self

@@ -84,7 +84,7 @@ impl Snapshot {
         let outside: BTreeMap<_, _> = outside.filter(|(_, channels)| !channels.is_empty()).collect();
         let accepted = self.observations().flat_map(|(_, seen)| &seen.setup.logins).filter(|it| it.refusal.is_none());
         let feeds = self.workload.feeds.iter().filter(|source| !self.is_member(source));
-        let acts = policy.failover.mode == Mode::Automatic && !policy.paused;
+        let may_act = policy.failover.mode == Mode::Automatic && !policy.paused;
         let addresses = policy.servers.iter();
         let addresses = addresses.filter_map(|(addr, facts)| Some((addr.clone(), facts.replication_address.clone()?)));
         Scope {
@@ -92,7 +92,7 @@ impl Snapshot {
             instances: policy.servers.keys().filter(|addr| policy.is_instance(addr)).cloned().collect(),
             admitted: self.scope.admitted.as_ref().map(|before| self.derive_admitted(policy, before)),
             primary: self.primary.clone(),
-            owns: acts && primary.is_none_or(|seen| seen.setup.other_owner.is_none()),
+            owns: may_act && primary.is_none_or(|seen| seen.setup.other_owner.is_none()),
             feeds: feeds.cloned().collect(),
             origins: self.origins(&outside),
             outside,

@@ -32,30 +32,3 @@ impl Snapshot {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::{
-        report::readiness::assess,
-        testing::snapshot::{Cluster, addr, policy, transactions},
-    };
-
-    #[test]
-    fn replica_that_skipped_transactions_makes_the_cluster_unready_until_it_has_them() {
-        let mut cluster = Cluster::primary_and_replicas(2);
-        let mut reason = |primary: u64, r1: (u64, u64)| {
-            for (name, (own, earlier)) in [("p", (primary, 6)), ("r1", r1), ("r2", (primary, 6))] {
-                let seen = &mut cluster.server(name).observation;
-                seen.executed = transactions(1, own).union(&transactions(7, earlier));
-                let executed = seen.executed.clone();
-                seen.channels.iter_mut().for_each(|channel| channel.received = executed.clone());
-            }
-            cluster.look();
-            assess(&cluster.look(), Some(&addr("p")), &policy(), None).reason
-        };
-        assert_eq!(reason(100, (50, 2)), "Ready", "a replica that lags may still get them");
-        assert_eq!(reason(100, (100, 2)), "ReplicaCannotFollow");
-        assert_eq!(reason(200, (150, 2)), "ReplicaCannotFollow");
-        assert_eq!(reason(200, (200, 6)), "Ready");
-    }
-}

@@ -68,10 +68,10 @@ fn taken_over<'a>(snapshot: &Snapshot, members: &'a Members, recorded: &ServerAd
     if !left_alone || (responds(snapshot, recorded) && writable(snapshot, recorded)) {
         return None;
     }
-    let acts = |(addr, member): &(&ServerAddr, &Member)| {
+    let acts_as_primary = |(addr, member): &(&ServerAddr, &Member)| {
         !member.replicas.is_empty() && responds(snapshot, addr) && writable(snapshot, addr)
     };
-    let mut acting = members.iter().filter(acts).map(|(addr, _)| addr);
+    let mut acting = members.iter().filter(acts_as_primary).map(|(addr, _)| addr);
     acting.next().filter(|_| acting.next().is_none())
 }
 

@@ -29,7 +29,7 @@ pub(super) fn obstacle(snapshot: &Snapshot, primary: &ServerAddr, policy: &Polic
     if decides(&analyse(snapshot, policy)) {
         return None;
     }
-    let responds = snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
+    let responds = snapshot.answering(primary).is_some();
     let after = analyse(&server_death::after(snapshot, primary), policy);
     if decides(&after) && (connected || !responds) {
         return None;

@@ -77,7 +77,7 @@ impl Plan<'_> {
     fn stale(&self) -> Option<String> {
         let ((chosen, seen), (primary, old)) = (self.chosen, self.old?);
         // Every receiver fails to reconnect to a primary that is down.
-        let responds = self.snapshot.servers.get(primary).is_some_and(|state| state.answering().is_some());
+        let responds = self.snapshot.answering(primary).is_some();
         let stopped = |it: &Channel| match it.receiver {
             Receiver::Running => false,
             Receiver::Stopped => true,

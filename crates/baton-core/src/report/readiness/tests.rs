@@ -33,7 +33,10 @@ fn readiness_is_stable_under_write_load() {
         let first = assess_now(&mut cluster, &policy());
         let lost = if semi_sync { "no confirmed write" } else { "that no replica has received" };
         assert!(first.ready && first.message.contains(lost), "{first:?}");
-        assert!(first.lost().is_some_and(|part| part.contains(lost) && first.message.ends_with(part)), "{first:?}");
+        assert!(
+            first.lost.as_ref().is_some_and(|part| part.contains(lost) && first.message.ends_with(part)),
+            "{first:?}"
+        );
         for last in 200..206 {
             busy(&mut cluster, last);
             assert_eq!(assess_now(&mut cluster, &policy()), first);
@@ -66,7 +69,7 @@ fn replica_with_a_stopped_receiver_counts_as_missing_transactions() {
     cluster.server("p").observation.executed = transactions(1, 105);
     cluster.server("p").observation.semi_sync.source.as_mut().unwrap().clients = 1;
     let found = assess_now(&mut cluster, &policy());
-    assert_eq!((found.ready, found.reason), (false, "NoCandidate"), "{found:?}");
+    assert_eq!((found.ready, found.reason), (false, Reason::NoCandidate), "{found:?}");
     let mut accept = policy();
     accept.failover.data_loss = Some(DataLoss::Accept);
     let found = assess_now(&mut cluster, &accept);
@@ -81,7 +84,7 @@ fn only_candidate_that_has_stopped_receiving_is_reported_as_stale() {
     cluster.look();
     cluster.server("p").observation.executed = transactions(1, 105);
     let found = assess_now(&mut cluster, &policy());
-    assert_eq!((found.ready, found.begins(), found.reason), (false, true, "CandidateStale"), "{found:?}");
+    assert_eq!((found.ready, found.begins(), found.reason), (false, true, Reason::CandidateStale), "{found:?}");
     cluster.server("r1").observation.channels[0].receiver = Receiver::Running;
     assert!(assess_now(&mut cluster, &policy()).ready);
 }
@@ -94,7 +97,7 @@ fn only_candidate_that_cannot_reconnect_to_a_live_primary_is_not_ready() {
     cluster.look();
     cluster.server("p").observation.executed = transactions(1, 105);
     let found = assess_now(&mut cluster, &policy());
-    assert_eq!((found.ready, found.begins(), found.reason), (false, true, "CandidateStale"), "{found:?}");
+    assert_eq!((found.ready, found.begins(), found.reason), (false, true, Reason::CandidateStale), "{found:?}");
 }
 
 #[test]
@@ -115,7 +118,7 @@ fn semi_sync_shortage_is_reported_and_replicas_of_the_candidate_count() {
     let mut cluster = Cluster::primary_and_replicas(1);
     cluster.semi_sync(1);
     let found = assess_now(&mut cluster, &policy());
-    assert_eq!((found.ready, found.begins(), found.reason), (false, true, "TooFewAckers"), "{found:?}");
+    assert_eq!((found.ready, found.begins(), found.reason), (false, true, Reason::TooFewAckers), "{found:?}");
     cluster.add("below");
     cluster.follow("below", "r1");
     cluster.semi_sync(1);
@@ -135,7 +138,7 @@ fn only_semi_sync_replicas_count_as_responding_when_the_primary_cannot_be_fenced
     cluster.look();
     cluster.fail("r2", crate::model::observation::FailureKind::Refused);
     let found = assess_now(&mut cluster, &policy());
-    assert_eq!(found.reason, "CannotFence");
+    assert_eq!(found.reason, Reason::CannotFence);
     assert!(found.message.ends_with("(required: 2, responding: 1)"), "{found:?}");
 }
 
@@ -166,7 +169,7 @@ fn every_excluded_server_is_listed_with_its_reason() {
 #[test]
 fn reason_names_what_blocks_a_failover() {
     let mut cluster = Cluster::primary_and_replicas(1);
-    let reason = |cluster: &mut Cluster, policy: &Policy| assess_now(cluster, policy).reason;
+    let reason = |cluster: &mut Cluster, policy: &Policy| assess_now(cluster, policy).reason.name();
     let with = |change: fn(&mut Policy)| {
         let mut policy = policy();
         change(&mut policy);
@@ -178,8 +181,8 @@ fn reason_names_what_blocks_a_failover() {
     let resting = with(|policy| policy.maintenance.extend([addr("p")]));
     assert_eq!(reason(&mut cluster, &resting), "Maintenance");
     let blocked = assess(&cluster.look(), Some(&addr("p")), &policy(), Some("shop-1 started a cooldown"));
-    assert_eq!((blocked.reason, blocked.message.as_str()), ("Blocked", "shop-1 started a cooldown"));
-    assert_eq!(assess(&cluster.look(), None, &policy(), None).reason, "NoPrimary");
+    assert_eq!((blocked.reason, blocked.message.as_str()), (Reason::Blocked, "shop-1 started a cooldown"));
+    assert_eq!(assess(&cluster.look(), None, &policy(), None).reason, Reason::NoPrimary);
     let refuse = with(|policy| policy.failover.data_loss = Some(DataLoss::Refuse));
     assert_eq!(reason(&mut cluster, &refuse), "MayLose", "replication is asynchronous");
     cluster.semi_sync(1);
@@ -213,7 +216,7 @@ fn predicted(acks: u32, change: impl Fn(&mut Cluster)) -> Readiness {
 #[track_caller]
 fn assert_predicted(acks: u32, change: impl Fn(&mut Cluster), reason: Reason, text: &str) {
     let found = predicted(acks, change);
-    assert_eq!((found.ready, found.reason), (reason == Reason::Ready, reason.name()), "{found:?}");
+    assert_eq!((found.ready, found.reason), (reason == Reason::Ready, reason), "{found:?}");
     assert!(found.message.contains(text), "{found:?}");
 }
 
@@ -338,6 +341,25 @@ fn candidate_that_rejects_its_certificate_prevents_readiness() {
     let chosen = assess_now(&mut cluster, &policy).would_promote.unwrap();
     policy.servers.entry(chosen).or_default().rejects_certificate = true;
     let found = assess_now(&mut cluster, &policy);
-    assert_eq!((found.ready, found.reason), (false, "LoginUnverified"), "{found:?}");
+    assert_eq!((found.ready, found.reason), (false, Reason::LoginUnverified), "{found:?}");
     assert!(found.begins() && found.message.contains("certificate"), "{found:?}");
+}
+
+#[test]
+fn replica_that_skipped_transactions_makes_the_cluster_unready_until_it_has_them() {
+    let mut cluster = Cluster::primary_and_replicas(2);
+    let mut reason = |primary: u64, r1: (u64, u64)| {
+        for (name, (own, earlier)) in [("p", (primary, 6)), ("r1", r1), ("r2", (primary, 6))] {
+            let seen = &mut cluster.server(name).observation;
+            seen.executed = transactions(1, own).union(&transactions(7, earlier));
+            let executed = seen.executed.clone();
+            seen.channels.iter_mut().for_each(|channel| channel.received = executed.clone());
+        }
+        cluster.look();
+        assess(&cluster.look(), Some(&addr("p")), &policy(), None).reason.name()
+    };
+    assert_eq!(reason(100, (50, 2)), "Ready", "a replica that lags may still get them");
+    assert_eq!(reason(100, (100, 2)), "ReplicaCannotFollow");
+    assert_eq!(reason(200, (150, 2)), "ReplicaCannotFollow");
+    assert_eq!(reason(200, (200, 6)), "Ready");
 }

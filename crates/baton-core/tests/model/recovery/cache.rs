@@ -9,8 +9,7 @@ use std::{
 
 use baton_core::{
     failover::recovery::{
-        Cause, Phase, Recovery,
-        leave::When,
+        Cause, Phase, Recovery, When,
         machine::{Effect, Event, Gate, Machine},
     },
     model::{id::Epoch, policy::Policy, snapshot::Snapshot, time::Mono},

@@ -10,11 +10,11 @@ fn course_of(state: &str, session: Option<u64>, change: impl FnOnce(&mut Fixture
     let copying = Copying { state: state.to_owned(), session, took_ms: 0, error: "error 1".to_owned() };
     let primary = fixture.seen("p").clone();
     let before = transactions(4, 3);
-    clone_progress(&fixture.seen("x").look, Some(&copying), (&addr("p"), &primary.look), Some(&before))
+    clone_progress(&fixture.seen("x").observation, Some(&copying), (&addr("p"), &primary.observation), Some(&before))
 }
 
 fn complete_clone(fixture: &mut Fixture) {
-    fixture.seen("x").look.executed = fixture.seen("p").look.executed.clone();
+    fixture.seen("x").observation.executed = fixture.seen("p").observation.executed.clone();
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn progress_is_derived_from_the_server_state() {
     }
     // An interrupted clone leaves an empty server, which appears to have no errant transactions.
     for state in ["", "Not Started", "Completed"] {
-        let empty = course_of(state, None, |fixture| fixture.seen("x").look.executed = GtidSet::default());
+        let empty = course_of(state, None, |fixture| fixture.seen("x").observation.executed = GtidSet::default());
         assert_eq!(
             empty,
             CloneProgress::Broken(
@@ -39,25 +39,25 @@ fn progress_is_derived_from_the_server_state() {
     assert_eq!(course_of("Completed", None, complete_clone), CloneProgress::Join);
     let joined = course_of("Completed", None, |fixture| {
         complete_clone(fixture);
-        let channel = fixture.seen("r1").look.channels[0].clone();
-        fixture.seen("x").look.channels.push(channel);
+        let channel = fixture.seen("r1").observation.channels[0].clone();
+        fixture.seen("x").observation.channels.push(channel);
     });
     assert_eq!(joined, CloneProgress::Joined);
     let stopped = course_of("Completed", None, |fixture| {
         complete_clone(fixture);
-        let mut channel = fixture.seen("r1").look.channels[0].clone();
+        let mut channel = fixture.seen("r1").observation.channels[0].clone();
         channel.receiver = Receiver::Stopped;
-        fixture.seen("x").look.channels.push(channel);
+        fixture.seen("x").observation.channels.push(channel);
     });
     assert_eq!(stopped, CloneProgress::Join);
     let astray = course_of("Completed", None, |fixture| {
         complete_clone(fixture);
-        let look = &mut fixture.seen("x").look;
-        look.executed = look.executed.union(&transactions(9, 1));
+        let observation = &mut fixture.seen("x").observation;
+        observation.executed = observation.executed.union(&transactions(9, 1));
     });
     assert_eq!(astray, CloneProgress::Astray(transactions(9, 1)));
     let unknown = course_of("Completed", None, |fixture| {
-        fixture.seen("x").look.at = fixture.seen("x").look.at.plus_ms(1000);
+        fixture.seen("x").observation.at = fixture.seen("x").observation.at.plus_ms(1000);
     });
     assert_eq!(unknown, CloneProgress::Unknown);
 }
