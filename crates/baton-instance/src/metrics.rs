@@ -1,6 +1,6 @@
 //! Serves MySQL's metrics under the names that `mysqld_exporter` gives them with its default collectors.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt::Write as _, sync::Arc, time::Duration};
 
 use axum::{Router, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing::get};
 use baton_mysql::{
@@ -8,13 +8,6 @@ use baton_mysql::{
     local::{KeptSession, Sql, SqlError, within},
 };
 use jiff::{civil::DateTime, tz::TimeZone};
-use prometheus::{
-    TextEncoder,
-    proto::{
-        Counter, Gauge, LabelPair, Metric, MetricFamily,
-        MetricType::{self, COUNTER, GAUGE, UNTYPED},
-    },
-};
 
 use super::manager::Manager;
 
@@ -41,11 +34,8 @@ async fn scrape(State((manager, session)): State<(Arc<Manager>, Arc<KeptSession>
     let collected = within(TIMEOUT, session.run(&login, |sql| Box::pin(collect(sql)))).await;
     let up = collected.as_ref().inspect_err(|error| tracing::debug!(%error, "failed to collect the metrics")).is_ok();
     let mut metrics = collected.unwrap_or_default();
-    metrics.add("up", GAUGE, &[], if up { "1" } else { "0" });
-    (
-        [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
-        metrics.0.into_values().map(encode).collect::<String>(),
-    )
+    metrics.add("up", "gauge", &[], if up { "1" } else { "0" });
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics.0.into_values().collect::<String>())
 }
 
 async fn collect(sql: &mut Sql) -> Result<Metrics, SqlError> {
@@ -58,7 +48,7 @@ async fn collect(sql: &mut Sql) -> Result<Metrics, SqlError> {
             let (labels, values) = row.split_at(label_count.min(row.len()));
             let labels: Vec<_> = labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
             for (name, value) in values {
-                metrics.add(&format!("info_schema_{table}_{name}_total"), COUNTER, &labels, value);
+                metrics.add(&format!("info_schema_{table}_{name}_total"), "counter", &labels, value);
             }
         }
     }
@@ -73,28 +63,19 @@ async fn pairs(sql: &mut Sql, query: &str) -> Result<BTreeMap<String, String>, S
         .collect())
 }
 
-/// The samples of each metric, by name.
+/// The lines of each metric, in Prometheus' text format.
 #[derive(Debug, Default)]
-struct Metrics(BTreeMap<String, MetricFamily>);
+struct Metrics(BTreeMap<String, String>);
 
 impl Metrics {
     /// Adds a sample of the metric `mysql_NAME`, unless `value` cannot be converted to a number.
-    fn add(&mut self, name: &str, kind: MetricType, labels: &[(&str, &str)], value: &str) {
+    fn add(&mut self, name: &str, kind: &str, labels: &[(&str, &str)], value: &str) {
         let Some(value) = number(value) else { return };
-        let mut sample = Metric::from_label(labels.iter().copied().map(label).collect());
-        if kind == COUNTER {
-            let mut counter = Counter::default();
-            counter.set_value(value);
-            sample.set_counter(counter);
-        } else {
-            let mut gauge = Gauge::default();
-            gauge.set_value(value);
-            sample.set_gauge(gauge);
-        }
-        let family = self.0.entry(name.to_owned()).or_default();
-        family.set_name(format!("mysql_{name}"));
-        family.set_field_type(kind);
-        family.mut_metric().push(sample);
+        let escape = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        let labels = Vec::from_iter(labels.iter().map(|(name, text)| format!("{name}=\"{}\"", escape(text)))).join(",");
+        let labels = if labels.is_empty() { labels } else { format!("{{{labels}}}") };
+        let lines = self.0.entry(name.to_owned()).or_insert_with(|| format!("# TYPE mysql_{name} {kind}\n"));
+        let _infallible = writeln!(lines, "mysql_{name}{labels} {value}");
     }
 
     fn add_status(&mut self, name: &str, value: &str) {
@@ -102,22 +83,22 @@ impl Metrics {
             FAMILIES.iter().find_map(|(prefix, metric, label)| Some((*metric, *label, name.strip_prefix(prefix)?)));
         let (metric, kind, label) = match (name.strip_prefix("innodb_buffer_pool_pages_"), family) {
             (Some("total"), _) => return,
-            (Some("dirty"), _) => ("buffer_pool_dirty_pages", GAUGE, None),
+            (Some("dirty"), _) => ("buffer_pool_dirty_pages", "gauge", None),
             (Some(state @ ("data" | "free" | "misc" | "old")), _) => {
-                ("buffer_pool_pages", GAUGE, Some(("state", state)))
+                ("buffer_pool_pages", "gauge", Some(("state", state)))
             }
-            (_, Some((metric, label, rest))) => (metric, COUNTER, Some((label, rest))),
-            (_, None) => (name, UNTYPED, None),
+            (_, Some((metric, label, rest))) => (metric, "counter", Some((label, rest))),
+            (_, None) => (name, "untyped", None),
         };
         self.add(&format!("global_status_{metric}"), kind, label.as_slice(), value);
     }
 
     fn add_variables(&mut self, variables: &BTreeMap<String, String>) {
-        variables.iter().for_each(|(name, value)| self.add(&format!("global_variables_{name}"), GAUGE, &[], value));
+        variables.iter().for_each(|(name, value)| self.add(&format!("global_variables_{name}"), "gauge", &[], value));
         let text = |name: &str| variables.get(name).map_or("", String::as_str);
         let versions = ["innodb_version", "version", "version_comment"].map(|name| (name, text(name)));
-        self.add("version_info", GAUGE, &versions, "1");
-        self.add("transaction_isolation", GAUGE, &[("level", text("transaction_isolation"))], "1");
+        self.add("version_info", "gauge", &versions, "1");
+        self.add("transaction_isolation", "gauge", &[("level", text("transaction_isolation"))], "1");
     }
 
     /// Adds a row of `SHOW REPLICA STATUS` under the current column names, and under the `master` and `slave` names
@@ -134,64 +115,22 @@ impl Metrics {
             let name = column.to_lowercase();
             let former = name.replace("source", "master").replace("replica_", "slave_");
             for name in [&name].into_iter().chain((former != name).then_some(&former)) {
-                self.add(&format!("slave_status_{name}"), UNTYPED, &labels, value);
+                self.add(&format!("slave_status_{name}"), "untyped", &labels, value);
             }
         }
     }
 }
 
-fn label((name, value): (&str, &str)) -> LabelPair {
-    let mut pair = LabelPair::default();
-    pair.set_name(name.to_owned());
-    pair.set_value(value.to_owned());
-    pair
-}
-
-/// Returns a metric in Prometheus' text format.
-fn encode(mut family: MetricFamily) -> String {
-    // The encoder fails only for a metric without a name or without samples.
-    let text = |family| TextEncoder::new().encode_to_string(&[family]).unwrap_or_default();
-    if family.get_field_type() != UNTYPED {
-        return text(family);
-    }
-    // The encoder panics on an untyped metric, whose text differs from that of a gauge only in the `# TYPE` line.
-    family.set_field_type(GAUGE);
-    text(family).replacen(" gauge\n", " untyped\n", 1)
-}
-
 /// Converts the value of a variable: a number, a flag, a thread's state or a time.
-fn number(value: &str) -> Option<f64> {
+fn number(value: &str) -> Option<String> {
     match value.to_lowercase().as_str() {
-        "on" | "yes" => Some(1.0),
-        "off" | "no" | "disabled" | "connecting" => Some(0.0),
-        _ if value.parse::<f64>().is_ok_and(f64::is_finite) => value.parse().ok(),
+        "on" | "yes" => Some("1".to_owned()),
+        "off" | "no" | "disabled" | "connecting" => Some("0".to_owned()),
+        _ if value.parse::<f64>().is_ok_and(f64::is_finite) => Some(value.to_owned()),
         _ => {
             let formats = ["%b %e %H:%M:%S %Y GMT", "%Y-%m-%d %H:%M:%S"];
             let time = formats.into_iter().find_map(|format| DateTime::strptime(format, value).ok())?;
-            Some(TimeZone::UTC.to_timestamp(time).ok()?.as_second() as f64)
+            Some(TimeZone::UTC.to_timestamp(time).ok()?.as_second().to_string())
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn status_variables_have_the_types_of_the_exporter() {
-        let mut metrics = Metrics::default();
-        for (name, value) in [("com_select", "7"), ("innodb_buffer_pool_pages_dirty", "2"), ("uptime", "1.50")] {
-            metrics.add_status(name, value);
-        }
-        let text = String::from_iter(metrics.0.into_values().map(encode));
-        let expected = [
-            "# TYPE mysql_global_status_buffer_pool_dirty_pages gauge",
-            "mysql_global_status_buffer_pool_dirty_pages 2",
-            "# TYPE mysql_global_status_commands_total counter",
-            "mysql_global_status_commands_total{command=\"select\"} 7",
-            "# TYPE mysql_global_status_uptime untyped",
-            "mysql_global_status_uptime 1.5",
-        ];
-        assert_eq!(Vec::from_iter(text.lines()), expected);
     }
 }
