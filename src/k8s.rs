@@ -7,7 +7,6 @@ pub(crate) mod cache;
 pub mod events;
 pub mod jobs;
 pub mod lease;
-pub mod mirror;
 pub(crate) mod priority;
 pub mod recovery_switch;
 pub(crate) mod replicas;

@@ -20,11 +20,7 @@ use self::{controllers::Controllers, sharding::Coordinator};
 pub use crate::controllers::{instances::InstanceSettings, shared::JobSettings};
 use crate::{
     controllers::{
-        cluster::{
-            leadership,
-            mysql_cluster::{Controller, Scope},
-            supervisors::supervise,
-        },
+        cluster::{ClusterController, leadership, supervisors::supervise},
         shared::{
             ProxyPodSettings, Shared, WritePermits, allowed_routes::AllowedRoutes, registry::ClusterRegistry,
             route_access::RouteAccess, shards::Shards, shutdown::Shutdown, traces::Traces,
@@ -226,7 +222,7 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     let (switch_sender, recoveries) = watch::channel(None);
     let _switch = spawn(switch.clone().follow(switch_sender));
     let (sender, changes) = mpsc::channel(CHANGE_QUEUE);
-    let controller = Controller::new(&client, scope(&settings), sender)
+    let controller = ClusterController::new(&client, &settings.namespaces, sender)
         .with_nodes(settings.nodes)
         .with_switch(recoveries.clone())
         .with_shards(shards.clone());
@@ -286,7 +282,7 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
 fn api_backend(
     shared: &Shared,
     settings: &Settings,
-    controller: &Controller,
+    controller: &ClusterController,
     switch: Switch,
     recoveries: RecoverySwitchReceiver,
 ) -> ApiBackend {
@@ -309,7 +305,7 @@ fn api_backend(
 fn start_election(
     shared: &Shared,
     settings: &Settings,
-    clusters: &Controller,
+    clusters: &ClusterController,
     (elector, elections): (Elector<SystemClock>, Elections),
     release: &CancellationToken,
 ) -> (JoinHandle<Result<Outcome, Lost>>, Vec<Task>) {
@@ -374,13 +370,6 @@ async fn release_lease(
         }
     }
     Ok(())
-}
-
-fn scope(settings: &Settings) -> Scope {
-    match settings.namespaces.as_slice() {
-        [] => Scope::All,
-        names => Scope::Namespaces(names.to_vec()),
-    }
 }
 
 /// Starts the HTTP servers for health checks, metrics, the log level, and the API with the web page.

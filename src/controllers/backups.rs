@@ -24,37 +24,35 @@ mod timeout;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures::{FutureExt, StreamExt, future::ready, stream};
 use kube::{
-    Resource, ResourceExt,
-    core::{DeserializeGuard, NamespaceResourceScope},
+    ResourceExt,
+    core::DeserializeGuard,
     runtime::{
-        controller::Config,
-        reflector::{ObjectRef, Store, reflector, store},
+        controller::{Action, Config},
+        reflector::ObjectRef,
     },
 };
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::{mpsc, watch},
+    time::{MissedTickBehavior, interval},
+};
 
 use self::{objects::Objects, reconcile::BackupController};
 use super::{
-    control_loop::{
-        self, Triggers,
-        per_cluster::{self, Clusters, Queued},
-    },
+    control_loop::{self, Reconciler},
     instances::InstanceSettings,
-    optional_kinds,
+    model::{ClusterStore, Known, key_of},
+    optional_kinds::{self, Missing},
     shared::Shared,
-    tasks::{Task, spawn},
 };
 use crate::{
-    controllers::model::Known,
     core::model::id::ClusterKey,
-    k8s::cache::Trim,
-    v1alpha1::{MysqlBackup, MysqlBackupSchedule},
+    k8s::watches::Watches,
+    v1alpha1::{MysqlBackup, MysqlBackupSchedule, MysqlCluster},
 };
 
-/// Interval at which the cached objects are passed to the clusters' controllers.
-const TICK: Duration = Duration::from_secs(1);
+/// Time between two reconciliations of a cluster. It bounds the delay with which the archiver learns of a new primary.
+const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The reason and the message of a false condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,31 +67,8 @@ impl Problem {
     }
 }
 
-/// The watched objects of one kind.
-struct Cache<K: Resource<DynamicType = ()> + Clone + 'static> {
-    stores: Vec<Store<DeserializeGuard<K>>>,
-    _watches: Vec<Task>,
-}
-
-impl<K: Resource<DynamicType = ()> + Clone + Send + Sync> Cache<K>
-where
-    DeserializeGuard<K>: Trim<Scope = NamespaceResourceScope>,
-{
-    fn start(shared: &Shared, namespaces: &[String]) -> Self {
-        let watches = optional_kinds::start::<K>(shared, namespaces).into_iter().map(|events| {
-            let (store, writer) = store();
-            (store, spawn(reflector(writer, events.map(Ok)).for_each(|_| ready(()))))
-        });
-        let (stores, _watches) = watches.unzip();
-        Self { stores, _watches }
-    }
-
-    /// Returns all objects, or `None` until they have been listed.
-    fn objects(&self) -> Option<Vec<Arc<DeserializeGuard<K>>>> {
-        let listed = self.stores.iter().all(|store| store.wait_until_ready().now_or_never().is_some());
-        listed.then(|| self.stores.iter().flat_map(Store::state).collect())
-    }
-}
+/// The objects of each cluster that has work.
+type Work = BTreeMap<ClusterKey, Objects>;
 
 /// Runs the controller. Without `settings`, it only reports that backups are disabled.
 pub(crate) async fn run(
@@ -101,67 +76,99 @@ pub(crate) async fn run(
     settings: Option<InstanceSettings>,
     namespaces: Vec<String>,
     known: watch::Receiver<Known>,
+    store: ClusterStore,
 ) {
-    let control = || {
-        per_cluster::run("backups", Config::default(), |clusters| {
-            let caches =
-                settings.as_ref().map(|_| (Cache::start(&shared, &namespaces), Cache::start(&shared, &namespaces)));
-            let (shared, settings, known) = (shared.clone(), settings.clone(), known.clone());
-            Tracker { shared, settings, known, caches, clusters, inputs: BTreeMap::new() }.into_triggers()
-        })
+    let control = || async {
+        let ((due, triggers), work) = (control_loop::requests(), watch::Sender::default());
+        let reconciler =
+            BackupReconciler { shared: shared.clone(), settings: settings.clone(), work: work.subscribe() };
+        tokio::select! {
+            () = control_loop::run(reconciler.clone(), store.clone(), triggers, Config::default()) => {}
+            () = reconciler.find_work(&namespaces, &known, &work, &due) => {}
+            () = reconciler.report_missing_clusters(&store) => {}
+        }
     };
     control_loop::while_leading(&shared, control).await;
 }
 
-/// Keeps a controller for each cluster that has work, and passes it the cached objects.
-struct Tracker {
+#[derive(Clone)]
+struct BackupReconciler {
     shared: Shared,
     settings: Option<InstanceSettings>,
-    known: watch::Receiver<Known>,
-    /// `None` if backups are disabled.
-    caches: Option<(Cache<MysqlBackup>, Cache<MysqlBackupSchedule>)>,
-    clusters: Clusters,
-    inputs: BTreeMap<ClusterKey, watch::Sender<Objects>>,
+    work: watch::Receiver<Work>,
 }
 
-impl Tracker {
-    fn into_triggers(self) -> Triggers<Queued> {
-        let new = stream::unfold((self, Duration::ZERO), async |(mut tracker, pause)| {
-            sleep(pause).await;
-            tracker.known.has_changed().ok()?;
-            Some((stream::iter(tracker.update()), (tracker, TICK)))
-        });
-        new.flatten().boxed()
+impl Reconciler for BackupReconciler {
+    type Object = DeserializeGuard<MysqlCluster>;
+    type State = BackupController;
+
+    async fn reconcile(&self, object: Arc<Self::Object>, controller: &mut Option<BackupController>) -> Action {
+        let key = key_of(&*object);
+        let Some(objects) = self.work.borrow().get(&key).cloned() else {
+            *controller = None;
+            return Action::await_change();
+        };
+        let new = || BackupController::new(&self.shared, self.settings.clone(), key);
+        controller.get_or_insert_with(new).reconcile(&objects).await;
+        Action::requeue(INTERVAL)
+    }
+}
+
+impl BackupReconciler {
+    /// Keeps `work` up to date, and sends the clusters that enter it, leave it or are replaced to `due`.
+    async fn find_work(
+        &self,
+        namespaces: &[String],
+        known: &watch::Receiver<Known>,
+        work: &watch::Sender<Work>,
+        due: &mpsc::Sender<ClusterKey>,
+    ) {
+        let (shared, is_enabled) = (&self.shared, self.settings.is_some());
+        let watches = || {
+            let backups = optional_kinds::watches::<MysqlBackup>(shared, namespaces, Missing::Warn);
+            (backups, optional_kinds::watches::<MysqlBackupSchedule>(shared, namespaces, Missing::Warn))
+        };
+        let (mut backups, mut schedules) = is_enabled.then(watches).unwrap_or((Watches::new([]), Watches::new([])));
+        let mut tick = interval(INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = backups.changed() => continue,
+                _ = schedules.changed() => continue,
+                _ = tick.tick() => {}
+            }
+            let is_listed = is_enabled && backups.is_complete() && schedules.is_complete();
+            let mut now =
+                group(&known.borrow(), is_listed.then(|| (backups.store().state(), schedules.store().state())));
+            now.retain(|key, _| shared.serves(key));
+            let before = work.send_replace(now.clone());
+            let uid = |work: &Work, key| Some(work.get(key)?.cluster.as_ref().map(|cluster| cluster.uid()));
+            for key in
+                Vec::from_iter(before.keys().chain(now.keys()).filter(|key| uid(&before, *key) != uid(&now, *key)))
+            {
+                // The control loop runs as long as this function.
+                drop(due.send(key.clone()).await);
+            }
+        }
     }
 
-    /// Returns the clusters that are new. The others are reconciled periodically.
-    fn update(&mut self) -> Vec<ObjectRef<Queued>> {
-        let listed = self.caches.as_ref().and_then(|(backups, schedules)| backups.objects().zip(schedules.objects()));
-        let mut all = group(&self.known.borrow(), listed);
-        all.retain(|key, _| self.shared.serves(key));
-        for (key, _) in self.inputs.extract_if(.., |key, _| !all.contains_key(key)) {
-            self.clusters.remove(&key);
-        }
-        let mut triggers = Vec::new();
-        for (key, objects) in all {
-            if let Some(input) = self.inputs.get(&key) {
-                input.send_replace(objects);
-                continue;
+    /// Writes to backups and schedules that their cluster does not exist. The control loop sees only existing clusters.
+    async fn report_missing_clusters(&self, store: &ClusterStore) {
+        let mut work = self.work.clone();
+        while work.changed().await.is_ok() {
+            let mut missing = work.borrow_and_update().clone();
+            missing.retain(|key, _| store.get(&ObjectRef::new(&key.name).within(&key.namespace)).is_none());
+            for (key, objects) in missing.into_iter().filter(|(_, objects)| objects.cluster.is_none()) {
+                Box::pin(BackupController::new(&self.shared, self.settings.clone(), key).reconcile(&objects)).await;
             }
-            let (input, objects) = watch::channel(objects);
-            let (shared, settings, own) = (self.shared.clone(), self.settings.clone(), key.clone());
-            let new = move || BackupController::new(&shared, settings.clone(), own.clone(), objects.clone());
-            triggers.push(self.clusters.add(&key, new));
-            self.inputs.insert(key, input);
         }
-        triggers
     }
 }
 
 type Listed = (Vec<Arc<DeserializeGuard<MysqlBackup>>>, Vec<Arc<DeserializeGuard<MysqlBackupSchedule>>>);
 
 /// Returns the objects of each cluster that has a repository, a backup status, a schedule or an unfinished backup.
-fn group(known: &Known, listed: Option<Listed>) -> BTreeMap<ClusterKey, Objects> {
+fn group(known: &Known, listed: Option<Listed>) -> Work {
     let concerned = known.iter().filter(|(_, cluster)| cluster.spec.backup.is_some() || status::has_status(cluster));
     let mut all: BTreeMap<_, _> = concerned.map(|(key, _)| (key.clone(), Objects::default())).collect();
     let (is_listed, (backups, schedules)) = (listed.is_some(), listed.unwrap_or_default());
@@ -189,7 +196,6 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::v1alpha1::MysqlCluster;
 
     fn key(namespace: &str, name: &str) -> ClusterKey {
         ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() }

@@ -1,25 +1,33 @@
-//! The `MysqlCluster` controller. Steps that call the API server (reading references, writing the status) are in
-//! separate files from the pure steps (validation, rendering the status).
+//! The `MysqlCluster` controller. Start at [`reconcile`].
+//!
+//! ```text
+//! watches -> reconcile -> supervisors -> supervisor -> engine -> status -> status_writer
+//! ```
+//!
+//! [`validation`] converts the spec to the engine's desired state, and [`ports`] is the engine's way to MySQL and Kubernetes.
 
 pub mod change;
-pub mod claims;
+pub(crate) mod claims;
 mod defaults;
 pub mod dereference;
 pub(crate) mod failpoint;
 mod grouped;
 pub(crate) mod inputs;
 pub(crate) mod leadership;
-pub mod mysql_cluster;
 pub mod once;
+mod pods;
 pub(crate) mod ports;
 mod previous_account;
-pub mod reconcile;
-pub mod registration;
-mod secret_cache;
+mod reconcile;
+mod registration;
+mod secrets;
 pub mod status;
 pub mod status_writer;
 pub(crate) mod supervisor;
 pub(crate) mod supervisors;
+#[cfg(test)]
+mod tests;
 pub(crate) mod validation;
+mod watches;
 
-pub use super::shared::ownership;
+pub use self::watches::ClusterController;

@@ -1,35 +1,67 @@
-//! The control loop of fleets, users, databases, instances and backups.
-//!
-//! The loop is kube-runtime's [`applier`], on which its `Controller` is built. `Controller` itself accepts a custom watch
-//! only with an unstable feature, and its own watch would cache objects of unbounded size.
+//! Runs a [`Reconciler`] on kube-runtime's [`Controller`], and keeps a state for each object.
 
-pub(super) mod per_cluster;
-
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    panic::AssertUnwindSafe,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use futures::{
-    StreamExt,
+    FutureExt, StreamExt,
     future::{BoxFuture, ready},
     stream::{self, BoxStream},
 };
 use kube::{
     Resource, ResourceExt,
     runtime::{
-        applier,
+        Controller,
         controller::{Action, Config},
-        reflector::{ObjectRef, Store, reflector, store::Writer},
-        watcher::Event,
+        reflector::{ObjectRef, Store},
     },
 };
-use tokio::task::JoinError;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use tracing::{Instrument, Span, field::display};
 
-use super::{shared::Shared, tasks::spawn};
+use super::{model::key_of, shared::Shared};
+use crate::{
+    core::model::id::ClusterKey,
+    k8s::watches::{Cached, Changed, Watches},
+    v1alpha1::MysqlCluster,
+};
 
 /// Pause before an object is reconciled again after its reconciliation panicked.
 const AFTER_PANIC: Duration = Duration::from_secs(10);
+/// Number of requests for a reconciliation that can wait.
+const REQUESTS_MAX: usize = 64;
 
-/// The objects that are due for a reconciliation.
-pub(super) type Triggers<K> = BoxStream<'static, ObjectRef<K>>;
+/// The namespaces and names of the objects that are due for a reconciliation.
+pub(super) type Triggers = BoxStream<'static, ClusterKey>;
+
+/// The work of one controller.
+pub(super) trait Reconciler: Send + Sync + 'static {
+    /// The kind that is reconciled.
+    type Object: Cached;
+    /// What is kept between the reconciliations of one object.
+    type State: Send + 'static;
+
+    /// Reconciles one object, and returns when to do so again. `state` is `None` the first time, and after a panic.
+    ///
+    /// Each call has its own task, so a slow one delays no other object. The calls for one name never overlap. A call is
+    /// cancelled when its object is deleted.
+    fn reconcile(
+        &self,
+        object: Arc<Self::Object>,
+        state: &mut Option<Self::State>,
+    ) -> impl Future<Output = Action> + Send;
+
+    /// Runs after the last reconciliation of a deleted object, and before the first one of a new object with its name.
+    fn deleted(&self, _key: &ClusterKey) -> impl Future<Output = ()> + Send {
+        ready(())
+    }
+}
 
 /// Runs a new `control` future in each period of leadership, until one of them returns. The future is dropped with all
 /// its state when leadership ends, because another leader may then change the objects.
@@ -43,44 +75,178 @@ pub(super) async fn while_leading<F: Future<Output = ()>>(shared: &Shared, mut c
     }
 }
 
-/// Applies the `events` of a watch to a store. After each change of the store, `changed` selects the objects that are due.
-pub(super) fn triggers<K>(
-    writer: Writer<K>,
-    events: BoxStream<'static, Event<K>>,
-    mut changed: impl FnMut() -> Vec<ObjectRef<K>> + Send + 'static,
-) -> Triggers<K>
-where
-    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
-{
-    let due = reflector(writer, events.map(Ok).boxed()).flat_map(move |event| {
-        // The store does not change until a list is complete.
-        let listing = matches!(event, Ok(Event::Init | Event::InitApply(_)));
-        stream::iter(if listing { Vec::new() } else { changed() })
-    });
-    due.boxed()
+/// Returns a channel through which other tasks request reconciliations.
+pub(super) fn requests() -> (mpsc::Sender<ClusterKey>, Triggers) {
+    let (sender, mut receiver) = mpsc::channel(REQUESTS_MAX);
+    (sender, stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
 }
 
-/// Reconciles each object of `store` when it is triggered, and again when its last [`Action`] says so. Returns when
-/// `triggers` ends.
-///
-/// Each reconciliation has its own task, so a slow or panicking one does not affect the others. Those of one object never
-/// overlap. `controller` names the caller in the log.
-pub(super) async fn run<K>(
-    controller: &'static str,
+/// Keeps `watches` up to date, and yields the objects that `due` selects for each change.
+pub(super) fn triggers<K: Cached>(watches: Watches<K>, due: fn(&Changed<K>, &Store<K>) -> Vec<ClusterKey>) -> Triggers {
+    let batches = stream::unfold(watches, move |mut watches| async move {
+        let changes = watches.changed().await;
+        let keys = Vec::from_iter(changes.iter().flat_map(|change| due(change, watches.store())));
+        Some((stream::iter(keys), watches))
+    });
+    batches.flatten().boxed()
+}
+
+/// Reconciles an object of `store` when `triggers` names it, and again when its last [`Action`] says so. `triggers` must
+/// name an object after its creation and after its deletion.
+pub(super) async fn run<R: Reconciler>(reconciler: R, store: Store<R::Object>, triggers: Triggers, config: Config) {
+    let control = Arc::new(Control { reconciler, store: store.clone(), slots: Mutex::default() });
+    let tracker = Arc::clone(&control);
+    let triggers = triggers.then(move |key| Arc::clone(&tracker).track(key)).boxed();
+    let reconcile = Box::new(move |object| Arc::clone(&control).reconcile(object).boxed());
+    run_controller(store, triggers, config, reconcile).await;
+}
+
+/// Is generic only over the kind, so that the reconcilers of a kind share the code of [`Controller`].
+async fn run_controller<K: Cached>(
     store: Store<K>,
-    triggers: Triggers<K>,
+    triggers: BoxStream<'static, ObjectRef<K>>,
     config: Config,
-    reconcile: impl Fn(Arc<K>) -> BoxFuture<'static, Action> + Send + 'static,
-) where
-    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
-{
-    let after_panic = move |object: Arc<K>, error: &JoinError, _: Arc<()>| {
-        let (namespace, name) = (object.namespace(), object.name_any());
-        tracing::error!(controller, namespace, name, %error, "a reconciliation panicked; retrying");
-        Action::requeue(AFTER_PANIC)
-    };
-    let spawned = move |object: Arc<K>, _: Arc<()>| spawn(reconcile(object));
-    let queue = triggers.map(Ok::<_, Infallible>).boxed();
-    // The only errors are panics, which `after_panic` logs, and triggers for objects that have been deleted.
-    applier(spawned, after_panic, Arc::new(()), store, queue, config).boxed().for_each(|_| ready(())).await;
+    reconcile: Box<dyn Fn(Arc<K>) -> BoxFuture<'static, Action> + Send>,
+) {
+    // The controller's own watch would cache objects of unbounded size, so all triggers come from Baton's.
+    let controller = Controller::for_stream(stream::empty(), store).reconcile_on(triggers).with_config(config);
+    let reconcile = move |object: Arc<K>, _: Arc<()>| reconcile(object).map(Ok::<_, Infallible>);
+    let results = controller.run(reconcile, |_, never, _| match *never {}, Arc::new(()));
+    // The only errors are triggers for objects that have been deleted.
+    results.boxed().for_each(|_| ready(())).await;
+}
+
+/// The state of one object.
+struct Slot<S> {
+    uid: Option<String>,
+    state: tokio::sync::Mutex<Option<S>>,
+    deleted: CancellationToken,
+}
+
+type Slots<S> = BTreeMap<ClusterKey, Arc<Slot<S>>>;
+
+struct Control<R: Reconciler> {
+    reconciler: R,
+    store: Store<R::Object>,
+    slots: Mutex<Slots<R::State>>,
+}
+
+impl<R: Reconciler> Control<R> {
+    fn slots(&self) -> MutexGuard<'_, Slots<R::State>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Ends the slot of a deleted object, and creates that of a new one. Only the stream of triggers does so, in its order.
+    async fn track(self: Arc<Self>, key: ClusterKey) -> ObjectRef<R::Object> {
+        let name = ObjectRef::new(&key.name).within(&key.namespace);
+        let uid = self.store.get(&name).map(|object| object.uid());
+        let ended = self.slots().get(&key).filter(|slot| Some(&slot.uid) != uid.as_ref()).cloned();
+        if let Some(ended) = ended {
+            self.slots().remove(&key);
+            ended.deleted.cancel();
+            drop(ended.state.lock().await.take());
+            self.reconciler.deleted(&key).await;
+        }
+        if let Some(uid) = uid {
+            let slot = || Arc::new(Slot { uid, state: None.into(), deleted: CancellationToken::new() });
+            self.slots().entry(key).or_insert_with(slot);
+        }
+        name
+    }
+
+    async fn reconcile(self: Arc<Self>, object: Arc<R::Object>) -> Action {
+        let key = key_of(&*object);
+        // Without a slot, the object's trigger is still on its way.
+        let slot = self.slots().get(&key).filter(|slot| slot.uid == object.meta().uid).cloned();
+        let Some(slot) = slot else { return Action::await_change() };
+        let mut state = slot.state.lock().await;
+        if slot.deleted.is_cancelled() {
+            return Action::await_change();
+        }
+        let span = span(&R::Object::kind(&()), &key);
+        let reconciled = AssertUnwindSafe(self.reconciler.reconcile(object, &mut state)).catch_unwind();
+        let reconciled = slot.deleted.run_until_cancelled(Box::pin(reconciled.instrument(span.clone()))).await;
+        reconciled.unwrap_or(Ok(Action::await_change())).unwrap_or_else(|_| {
+            tracing::error!(parent: &span, "a reconciliation panicked; retrying");
+            *state = None;
+            Action::requeue(AFTER_PANIC)
+        })
+    }
+}
+
+/// Returns the span that names the object in each log line of its reconciliation.
+fn span(kind: &str, key: &ClusterKey) -> Span {
+    match kind == MysqlCluster::kind(&()) {
+        true => tracing::error_span!("reconcile", cluster = display(key)),
+        false => tracing::error_span!("reconcile", kind, namespace = key.namespace, name = key.name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::ConfigMap;
+    use kube::runtime::{reflector::store, watcher::Event};
+    use serde_json::json;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::controllers::tasks::spawn;
+
+    /// Logs each call with the number of calls that its state has seen. The UID says how a call behaves.
+    #[derive(Clone, Default)]
+    struct Counter(Arc<Mutex<Vec<String>>>);
+
+    impl Reconciler for Counter {
+        type Object = ConfigMap;
+        type State = u32;
+
+        async fn reconcile(&self, object: Arc<ConfigMap>, state: &mut Option<u32>) -> Action {
+            let (uid, count) = (object.uid().unwrap(), state.insert(state.unwrap_or(0) + 1));
+            if uid == "slow" {
+                sleep(Duration::from_secs(5)).await;
+            }
+            self.0.lock().unwrap().push(format!("{uid} {count}"));
+            assert!(uid != "faulty" || *count < 2);
+            Action::requeue(Duration::from_secs(4))
+        }
+
+        async fn deleted(&self, key: &ClusterKey) {
+            sleep(Duration::from_millis(100)).await;
+            self.0.lock().unwrap().push(format!("{} deleted", key.name));
+        }
+    }
+
+    /// Applies each event of the object `shop`, and returns the calls in the seconds after it.
+    async fn calls(steps: &[(fn(ConfigMap) -> Event<ConfigMap>, &str, u64)]) -> Vec<String> {
+        let (counter, (store, mut writer), (requests, triggers)) = (Counter::default(), store(), requests());
+        writer.apply_watcher_event(&Event::InitDone);
+        let _control = spawn(run(counter.clone(), store, triggers, Config::default()));
+        let mut calls = Vec::new();
+        for (event, uid, seconds) in steps {
+            let metadata = json!({ "name": "shop", "namespace": "prod", "uid": uid });
+            let object: ConfigMap = serde_json::from_value(json!({ "metadata": metadata })).unwrap();
+            writer.apply_watcher_event(&event(object.clone()));
+            requests.send(key_of(&object)).await.unwrap();
+            sleep(Duration::from_secs(*seconds)).await;
+            calls.push(std::mem::take(&mut *counter.0.lock().unwrap()).join(", "));
+        }
+        calls
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn object_is_reconciled_at_its_own_pace_until_it_is_deleted() {
+        let calls = calls(&[(Event::Apply, "a", 9), (Event::Delete, "a", 20)]).await;
+        assert_eq!(calls, ["a 1, a 2, a 3", "shop deleted"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn panic_drops_the_state_and_delays_the_next_call() {
+        assert_eq!(calls(&[(Event::Apply, "faulty", 15)]).await, ["faulty 1, faulty 2, faulty 1"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replaced_object_is_cancelled_and_reported_before_its_successor_starts() {
+        let calls = calls(&[(Event::Apply, "slow", 1), (Event::Apply, "b", 6)]).await;
+        assert_eq!(calls, ["", "shop deleted, b 1, b 2"]);
+    }
 }

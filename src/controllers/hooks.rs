@@ -34,7 +34,8 @@ use super::tasks::{Published, Task, spawn};
 use crate::{
     controllers::{
         failover::{
-            records::{self, Records, hooks::HookRunState},
+            records,
+            records::{Records, hooks::HookRunState},
             switchovers::Switchovers,
         },
         model::{desired::Desired, resources::Objects},
@@ -42,10 +43,13 @@ use crate::{
     },
     core::{
         failover::{
-            hook::{self, Event, Run},
+            hook,
             recovery::{FailedRole, Recovery},
         },
-        model::id::ClusterKey,
+        model::{
+            hook::{Event, Run},
+            id::ClusterKey,
+        },
         report::status::ClusterView,
     },
     k8s::jobs::Outcome,

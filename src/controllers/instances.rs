@@ -16,6 +16,7 @@ pub(super) mod certificates;
 mod claims;
 pub(super) mod containers;
 pub(super) mod engine_view;
+mod failure;
 mod healing;
 mod init_sql;
 pub(crate) mod members;
@@ -29,6 +30,7 @@ mod placement;
 mod pod;
 #[cfg(test)]
 mod pod_hash_tests;
+mod publish;
 mod reconcile;
 mod repairs;
 mod restore;
@@ -49,16 +51,13 @@ mod warnings;
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{
-    StreamExt,
-    future::{BoxFuture, ready},
-    stream,
-};
+use futures::{StreamExt, future::ready, stream};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, ResourceExt,
+    core::DeserializeGuard,
     runtime::{
-        controller::Config,
+        controller::{Action, Config},
         reflector::ObjectRef,
         watcher::{self, Event},
     },
@@ -67,16 +66,14 @@ use tokio::sync::{mpsc, watch};
 
 use self::reconcile::InstanceController;
 use super::{
-    control_loop::{
-        self, Triggers,
-        per_cluster::{self, ClusterController, Clusters, Queued},
-    },
+    control_loop::{self, Reconciler, Triggers},
+    model::{ClusterStore, Known, key_of},
     shared::Shared,
+    tasks::changes,
 };
 use crate::{
-    controllers::model::Known,
     core::model::id::ClusterKey,
-    k8s::cache,
+    k8s::{cache, watches::apis},
     v1alpha1::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::instances::names::LABEL_INSTANCE},
 };
 
@@ -86,8 +83,6 @@ pub use super::model::InstanceSettings;
 const CONCURRENCY: u16 = 16;
 /// Time for which triggers are collected, so that a burst of pod events causes one reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(50);
-/// Number of requests for a reconciliation that can wait.
-const DUE_MAX: usize = 64;
 
 /// Runs the controller. Without `settings`, it only reports that instances are disabled.
 pub(crate) async fn run(
@@ -97,6 +92,7 @@ pub(crate) async fn run(
     reads_nodes: bool,
     own_pod: ObjectRef<Pod>,
     known: watch::Receiver<Known>,
+    store: ClusterStore,
 ) {
     let control_with_nodes = || async {
         let client = (reads_nodes && settings.is_some()).then(|| shared.low_priority_client.clone());
@@ -105,8 +101,14 @@ pub(crate) async fn run(
         let pods = client.clone().zip(own_namespace).map(|(client, namespace)| Api::namespaced(client, namespace));
         let listed = watch::Sender::default();
         let nodes = reads_nodes.then(|| listed.subscribe());
+        let (due, requested) = control_loop::requests();
+        let pod_changes = settings.as_ref().map(|_| changed_pods(&shared, &namespaces));
+        let triggers = stream::select_all([requested, changed_clusters(known.clone())].into_iter().chain(pod_changes));
+        let (shared, settings, known) = (shared.clone(), settings.clone(), known.clone());
+        let reconciler = InstanceReconciler { shared, settings, known, nodes, due };
+        let config = Config::default().concurrency(CONCURRENCY).debounce(DEBOUNCE);
         tokio::select! {
-            () = control(&shared, settings.clone(), &namespaces, nodes, known.clone()) => {}
+            () = control_loop::run(reconciler, store.clone(), triggers.boxed(), config) => {}
             never = nodes::watch(client, &listed) => match never {},
             never = operator_pods::watch(pods, &own_pod.name, &listed) => match never {},
         }
@@ -114,87 +116,59 @@ pub(crate) async fn run(
     control_loop::while_leading(&shared, control_with_nodes).await;
 }
 
-async fn control(
-    shared: &Shared,
+struct InstanceReconciler {
+    shared: Shared,
     settings: Option<InstanceSettings>,
-    namespaces: &[String],
+    known: watch::Receiver<Known>,
     nodes: Option<watch::Receiver<nodes::Listed>>,
-    mut known: watch::Receiver<Known>,
-) {
-    let pods = if settings.is_some() { pod_triggers(shared, namespaces) } else { stream::empty().boxed() };
+    /// Lets a controller request its own next reconciliation.
+    due: mpsc::Sender<ClusterKey>,
+}
+
+impl Reconciler for InstanceReconciler {
+    type Object = DeserializeGuard<MysqlCluster>;
+    type State = InstanceController;
+
+    /// The controller reads the `MysqlCluster` itself, because it must not act on a stale status.
+    async fn reconcile(&self, object: Arc<Self::Object>, controller: &mut Option<InstanceController>) -> Action {
+        let key = key_of(&*object);
+        if !self.shared.serves(&key) || !self.known.borrow().get(&key).is_some_and(|it| has_or_had_instances(it)) {
+            *controller = None;
+            return Action::await_change();
+        }
+        let Self { shared, settings, nodes, due, .. } = self;
+        let new = || InstanceController::new(shared.clone(), settings.clone(), nodes.clone(), due.clone(), key);
+        Action::requeue(controller.get_or_insert_with(new).reconcile().await)
+    }
+}
+
+fn has_or_had_instances(cluster: &MysqlCluster) -> bool {
+    cluster.spec.instances.is_some() || cluster.status.as_ref().is_some_and(|status| status.rollout.is_some())
+}
+
+/// Yields each cluster with instances that is created, changed or deleted.
+fn changed_clusters(mut known: watch::Receiver<Known>) -> Triggers {
     known.mark_changed();
-    let (due, mut requests) = mpsc::channel::<ClusterKey>(DUE_MAX);
-    let requested = stream::poll_fn(move |context| requests.poll_recv(context));
-    let requested = requested.map(|key| ObjectRef::new(&key.name).within(&key.namespace));
-    let track = |clusters| {
-        let tracker = Tracker { shared: shared.clone(), settings, nodes, due, clusters, seen: Known::new() };
-        let changed = stream::unfold((known, tracker), async |(mut known, mut tracker)| {
-            known.changed().await.ok()?;
-            let changed = tracker.update(&known.borrow_and_update());
-            Some((stream::iter(changed), (known, tracker)))
-        });
-        stream::select(changed.flatten(), stream::select(pods, requested)).boxed()
-    };
-    per_cluster::run("instances", Config::default().concurrency(CONCURRENCY).debounce(DEBOUNCE), track).await;
+    let mut before = Known::new();
+    let changed = changes(known).flat_map(move |mut now| {
+        now.retain(|_, cluster| has_or_had_instances(cluster));
+        let is_same =
+            |key: &ClusterKey| before.get(key).zip(now.get(key)).is_some_and(|(old, new)| Arc::ptr_eq(old, new));
+        let keys = Vec::from_iter(before.keys().chain(now.keys()).filter(|key| !is_same(key)).cloned());
+        before = now;
+        stream::iter(keys)
+    });
+    changed.boxed()
 }
 
 /// Yields the cluster of each instance pod that changes.
-fn pod_triggers(shared: &Shared, namespaces: &[String]) -> Triggers<Queued> {
-    let client = || shared.low_priority_client.clone();
-    let apis: Vec<Api<Pod>> = match namespaces {
-        [] => vec![Api::all(client())],
-        names => names.iter().map(|name| Api::namespaced(client(), name)).collect(),
-    };
+fn changed_pods(shared: &Shared, namespaces: &[String]) -> Triggers {
+    let apis = apis::<Pod>(&shared.low_priority_client, namespaces);
     let watches = apis.into_iter().map(|api| cache::watch(api, watcher::Config::default().labels(LABEL_INSTANCE)));
     // A failed watch restarts by itself, and every cluster is also reconciled periodically.
     let cluster = |event: watcher::Result<Event<Pod>>| {
         let Ok(Event::Apply(pod) | Event::Delete(pod)) = event else { return None };
-        Some(ObjectRef::new(pod.labels().get(LABEL_CLUSTER)?).within(&pod.namespace()?))
+        Some(ClusterKey { namespace: pod.namespace()?, name: pod.labels().get(LABEL_CLUSTER)?.clone() })
     };
     stream::select_all(watches).filter_map(move |event| ready(cluster(event))).boxed()
-}
-
-/// Keeps a controller for each cluster that has or had instances.
-struct Tracker {
-    shared: Shared,
-    settings: Option<InstanceSettings>,
-    nodes: Option<watch::Receiver<nodes::Listed>>,
-    /// Lets a controller request its own next reconciliation.
-    due: mpsc::Sender<ClusterKey>,
-    clusters: Clusters,
-    seen: Known,
-}
-
-impl Tracker {
-    /// Returns the clusters that are new or have changed.
-    fn update(&mut self, known: &Known) -> Vec<ObjectRef<Queued>> {
-        let concerned = |cluster: &MysqlCluster| {
-            cluster.spec.instances.is_some() || cluster.status.as_ref().is_some_and(|status| status.rollout.is_some())
-        };
-        let now = known.iter().filter(|(key, cluster)| concerned(cluster) && self.shared.serves(key));
-        let before = std::mem::replace(&mut self.seen, now.map(|(key, it)| (key.clone(), Arc::clone(it))).collect());
-        for (key, old) in &before {
-            if self.seen.get(key).is_none_or(|new| new.uid() != old.uid()) {
-                self.clusters.remove(key);
-            }
-        }
-        let changed = self.seen.iter().filter(|(key, new)| before.get(*key).is_none_or(|old| !Arc::ptr_eq(old, new)));
-        let mut triggers = Vec::new();
-        for (key, _) in changed {
-            let (shared, settings, nodes, due, own) =
-                (self.shared.clone(), self.settings.clone(), self.nodes.clone(), self.due.clone(), key.clone());
-            let new = move || {
-                InstanceController::new(shared.clone(), settings.clone(), nodes.clone(), due.clone(), own.clone())
-            };
-            triggers.push(self.clusters.add(key, new));
-        }
-        triggers
-    }
-}
-
-impl ClusterController for InstanceController {
-    /// The reconciliation reads the `MysqlCluster` itself, because it must not act on a stale status.
-    fn run_once(&mut self) -> BoxFuture<'_, Duration> {
-        Box::pin(self.reconcile())
-    }
 }

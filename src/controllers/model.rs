@@ -17,7 +17,7 @@ use std::{
     sync::Arc,
 };
 
-use kube::ResourceExt;
+use kube::{ResourceExt, core::DeserializeGuard, runtime::reflector::Store};
 use sha2::{Digest, Sha256};
 
 use crate::{
@@ -34,6 +34,9 @@ use crate::{
 
 /// The latest watched version of every `MysqlCluster`.
 pub(crate) type Known = BTreeMap<ClusterKey, Arc<MysqlCluster>>;
+
+/// The cache of all `MysqlCluster` objects, including those that cannot be parsed.
+pub(crate) type ClusterStore = Store<DeserializeGuard<MysqlCluster>>;
 
 /// A problem that prevents the operator from applying all or part of a cluster's spec.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,9 +58,9 @@ pub(crate) fn is_finished(last: &FailoverSummary) -> bool {
     [Phase::Succeeded, Phase::Failed, Phase::Refused].map(phase_name).contains(&last.phase.as_str())
 }
 
-/// Returns the namespace and name of a `MysqlCluster`.
-pub(crate) fn key_of(cluster: &MysqlCluster) -> ClusterKey {
-    ClusterKey { namespace: cluster.namespace().unwrap_or_default(), name: cluster.name_any() }
+/// Returns the namespace and name of an object.
+pub(crate) fn key_of(object: &impl ResourceExt) -> ClusterKey {
+    ClusterKey { namespace: object.namespace().unwrap_or_default(), name: object.name_any() }
 }
 
 /// Operator settings for the pods of instances.

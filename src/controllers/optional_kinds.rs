@@ -2,28 +2,21 @@
 
 use std::time::Duration;
 
-use futures::{
-    StreamExt,
-    future::ready,
-    stream::{self, BoxStream},
-};
+use futures::{StreamExt, future::ready, stream};
 use kube::{
-    Api, Resource,
+    Api,
     api::ListParams,
     core::{DeserializeGuard, NamespaceResourceScope},
     runtime::watcher::{self, Event},
 };
 use tokio::time::sleep;
 
-use super::{
-    control_loop::while_leading,
-    shared::Shared,
-    unreadable::{self, Events},
-};
+use super::{control_loop::while_leading, shared::Shared, unreadable};
 use crate::{
     k8s::{
         cache::{self, Trim},
         deadline::call,
+        watches::{Cached, Events, Watches, apis, status_code},
     },
     v1alpha1::MysqlOperation,
 };
@@ -42,27 +35,27 @@ pub(super) enum Missing {
     Empty,
 }
 
-/// Starts one endless watch for each namespace, or a single one for all namespaces.
-pub(super) fn start<K>(shared: &Shared, namespaces: &[String]) -> Vec<Events<K>>
+/// Watches a kind in `namespaces`, or in all if the list is empty. Objects that cannot be parsed get the error in their status.
+pub(super) fn watches<K: Cached>(
+    shared: &Shared,
+    namespaces: &[String],
+    missing: Missing,
+) -> Watches<DeserializeGuard<K>>
 where
-    K: Resource<DynamicType = ()> + Send + Sync + 'static,
     DeserializeGuard<K>: Trim<Scope = NamespaceResourceScope>,
 {
-    let start = |api| unreadable::report(shared, watch(api, Missing::Warn));
-    match namespaces {
-        [] => vec![start(Api::all(shared.client.clone()))],
-        names => names.iter().map(|name| start(Api::namespaced(shared.client.clone(), name))).collect(),
-    }
+    Watches::with(apis(&shared.client, namespaces), |api| unreadable::report(shared, watch(api, missing)))
 }
 
 /// Reports operations with an unknown action. The cluster controller skips them, and also runs without the Lease.
 pub(crate) async fn report_operations(shared: Shared, namespaces: Vec<String>) {
-    let watch = || stream::select_all(start::<MysqlOperation>(&shared, &namespaces)).for_each(|_| ready(()));
-    while_leading(&shared, watch).await;
+    let report = |api| unreadable::report::<MysqlOperation>(&shared, watch(api, Missing::Warn));
+    let all = || stream::select_all(apis(&shared.client, &namespaces).into_iter().map(report)).for_each(|_| ready(()));
+    while_leading(&shared, all).await;
 }
 
-/// Watches a kind and handles all errors. If only the permission to watch is missing, the objects are polled.
-pub(super) fn watch<K: Trim>(api: Api<K>, missing: Missing) -> BoxStream<'static, Event<K>> {
+/// Watches a kind while its CRD and the permissions exist. If only the permission to watch is missing, the objects are polled.
+pub(super) fn watch<K: Trim>(api: Api<K>, missing: Missing) -> Events<K> {
     let attempts = stream::unfold((api, Duration::ZERO), move |(api, pause)| async move {
         sleep(pause).await;
         // kube's watcher would log every forbidden list.
@@ -76,39 +69,12 @@ pub(super) fn watch<K: Trim>(api: Api<K>, missing: Missing) -> BoxStream<'static
             tracing::warn!(%kind, %error, "failed to list a kind; install the CRD and grant the permission");
         }
         let events = if missing == Missing::Empty { vec![Event::Init, Event::InitDone] } else { Vec::new() };
-        Some((stream::iter(events).boxed(), (api, UNAVAILABLE_RETRY)))
+        Some((stream::iter(events).map(Ok).boxed(), (api, UNAVAILABLE_RETRY)))
     });
     attempts.flatten().boxed()
 }
 
-/// Watches until the CRD or a permission is missing. Logs only the first of consecutive errors.
-fn watch_while_allowed<K: Trim>(api: Api<K>) -> BoxStream<'static, Event<K>> {
-    let mut failing = false;
+fn watch_while_allowed<K: Trim>(api: Api<K>) -> Events<K> {
     let events = cache::watch(api, watcher::Config::default());
-    let allowed = events.take_while(|event| ready(!matches!(event.as_ref().err().and_then(code), Some(403 | 404))));
-    let events = allowed.filter_map(move |event| {
-        match &event {
-            Ok(event) => failing &= matches!(event, Event::Init | Event::InitApply(_)),
-            // An expired resource version is routine. The watch lists again.
-            Err(error) if failing || code(error) == Some(410) => {}
-            Err(error) => {
-                tracing::warn!(kind = %K::kind(&()), %error, "failed to watch a kind; retrying");
-                failing = true;
-            }
-        }
-        ready(event.ok())
-    });
-    events.boxed()
-}
-
-/// Returns the HTTP status of a failed list or watch, if the API server responded.
-fn code(error: &watcher::Error) -> Option<u16> {
-    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
-    match error {
-        InitialListFailed(kube::Error::Api(status))
-        | WatchStartFailed(kube::Error::Api(status))
-        | WatchFailed(kube::Error::Api(status))
-        | WatchError(status) => Some(status.code),
-        _ => None,
-    }
+    events.take_while(|event| ready(!matches!(event.as_ref().err().and_then(status_code), Some(403 | 404)))).boxed()
 }

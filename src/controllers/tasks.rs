@@ -6,20 +6,35 @@ use std::{
     time::Duration,
 };
 
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use tokio::{sync::watch, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument;
 
 /// Handle of a background task. Dropping it aborts the task.
 pub(crate) type Task = AbortOnDropHandle<()>;
 
-/// Spawns a task that runs at most until the returned handle is dropped.
+/// Spawns a task that runs at most until the returned handle is dropped. It inherits the current span.
 pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(task: F) -> AbortOnDropHandle<F::Output> {
-    AbortOnDropHandle::new(tokio::spawn(task))
+    AbortOnDropHandle::new(tokio::spawn(task.in_current_span()))
 }
 
 /// Waits until `input` changes or `pause` has passed. Returns false if the channel is closed and the task should end.
 pub(crate) async fn next_round<T>(input: &mut watch::Receiver<T>, pause: Duration) -> bool {
     !matches!(timeout(pause, input.changed()).await, Ok(Err(_)))
+}
+
+/// Yields the value of `input` after each change, until the channel is closed.
+pub(crate) fn changes<T: Clone + Send + Sync + 'static>(input: watch::Receiver<T>) -> BoxStream<'static, T> {
+    let next = |mut input: watch::Receiver<T>| async move {
+        input.changed().await.ok()?;
+        let value = input.borrow_and_update().clone();
+        Some((value, input))
+    };
+    stream::unfold(input, next).boxed()
 }
 
 /// Stores `value`, and wakes the receivers only if it differs from the previous one.
@@ -48,7 +63,8 @@ impl<T> SharedTasks<T> {
         let mut tasks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         tasks.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             let (sender, latest) = watch::channel(None);
-            let task = Arc::new(Published { latest, _task: spawn(start(sender)) });
+            // The task has no span, because it belongs to no single cluster.
+            let task = Arc::new(Published { latest, _task: AbortOnDropHandle::new(tokio::spawn(start(sender))) });
             tasks.retain(|_, task| task.strong_count() > 0);
             tasks.insert(key, Arc::downgrade(&task));
             task

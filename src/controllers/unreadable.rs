@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures::{StreamExt, stream::BoxStream};
+use futures::TryStreamExt;
 use kube::{
     Resource,
     core::{DeserializeGuard, error_boundary::InvalidObject},
@@ -10,18 +10,18 @@ use kube::{
 };
 
 use super::{shared::Shared, tasks::spawn};
-use crate::k8s::{deadline::call, status::report_unreadable};
+use crate::k8s::{deadline::call, status::report_unreadable, watches::Events};
 
 const RETRY: Duration = Duration::from_secs(10);
 
-/// An endless watch of objects that may have failed to parse.
-pub(super) type Events<K> = BoxStream<'static, Event<DeserializeGuard<K>>>;
-
 /// Passes all events on without delay. Each unreadable object gets one task, which the object's next event ends.
-pub(super) fn report<K: Resource<DynamicType = ()> + 'static>(shared: &Shared, events: Events<K>) -> Events<K> {
+pub(super) fn report<K: Resource<DynamicType = ()> + 'static>(
+    shared: &Shared,
+    events: Events<DeserializeGuard<K>>,
+) -> Events<DeserializeGuard<K>> {
     let shared = shared.clone();
     let mut tasks = BTreeMap::new();
-    Box::pin(events.inspect(move |event| match event {
+    Box::pin(events.inspect_ok(move |event| match event {
         Event::Apply(DeserializeGuard(Err(invalid))) | Event::InitApply(DeserializeGuard(Err(invalid))) => {
             tasks.insert(invalid.metadata.uid.clone(), spawn(write::<K>(shared.clone(), invalid.clone())));
         }
@@ -44,6 +44,7 @@ async fn write<K: Resource<DynamicType = ()>>(shared: Shared, invalid: InvalidOb
 
 #[cfg(test)]
 mod tests {
+    use futures::StreamExt;
     use serde_json::json;
     use tokio::time::sleep;
     use tokio_util::sync::CancellationToken;
@@ -87,7 +88,7 @@ mod tests {
         let event = Event::Apply(serde_json::from_value(server.put("mysqlfleets", &fleet)).unwrap());
         server.set_faults(|call| (call.resource == "mysqlfleets").then_some(Fault::Hang));
 
-        let mut events = report::<MysqlFleet>(&shared, futures::stream::iter([event]).boxed());
+        let mut events = report::<MysqlFleet>(&shared, futures::stream::iter([Ok(event)]).boxed());
         assert!(futures::FutureExt::now_or_never(events.next()).is_some());
         sleep(RETRY * 2).await;
         assert!(server.calls().iter().any(|call| call.resource == "mysqlfleets"));

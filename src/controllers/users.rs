@@ -19,95 +19,79 @@ mod secret;
 mod stored;
 mod user;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::time::Duration;
 
-use futures::{
-    FutureExt,
-    future::{join, join_all},
-};
+use futures::{FutureExt, future::join};
 use kube::{
     Resource, ResourceExt,
-    core::DeserializeGuard,
-    runtime::{
-        controller::Config,
-        reflector::{ObjectRef, Store, store},
-    },
+    core::{DeserializeGuard, NamespaceResourceScope},
+    runtime::{controller::Config, reflector::Store},
 };
 use tokio::sync::watch;
 
 use self::reconcile::{Context, Managed};
-use super::{control_loop, optional_kinds, shared::Shared, unreadable::Events};
+use super::{
+    control_loop,
+    model::{Known, key_of},
+    optional_kinds::{self, Missing},
+    shared::Shared,
+};
 use crate::{
-    controllers::model::Known,
+    core::model::id::ClusterKey,
+    k8s::{cache::Trim, watches::Changed},
     v1alpha1::{MysqlDatabase, MysqlUser, mysql_user::ANNOTATION_RECONCILE},
 };
 
 /// Time between two checks of an object that is ready or stalled.
 const RECHECK: Duration = Duration::from_secs(60);
-/// Maximum number of simultaneous reconciliations of one watch. Each has its own MySQL connection.
+/// Maximum number of simultaneous reconciliations of one kind. Each has its own MySQL connection.
 const CONCURRENCY: u16 = 8;
-
-/// The UID, generation and reconcile annotation of an object. A change of any of them triggers a reconciliation.
-type Revision = (Option<String>, Option<i64>, Option<String>);
-/// The namespace, the cluster and the name in MySQL of an account or a database.
-type Target = (Option<String>, String, String);
 
 /// Runs the control loops of both kinds in `namespaces`. An empty list means all namespaces.
 pub(crate) async fn run(shared: Shared, namespaces: Vec<String>, known: watch::Receiver<Known>) {
-    let control_both = || {
-        let users = control_all::<MysqlUser>(&shared, optional_kinds::start(&shared, &namespaces), &known);
-        join(users, control_all::<MysqlDatabase>(&shared, optional_kinds::start(&shared, &namespaces), &known))
-            .map(drop)
+    let users = || control::<MysqlUser>(&shared, &namespaces, &known);
+    let databases = || control::<MysqlDatabase>(&shared, &namespaces, &known);
+    control_loop::while_leading(&shared, || join(users(), databases()).map(drop)).await;
+}
+
+async fn control<K: Managed>(shared: &Shared, namespaces: &[String], known: &watch::Receiver<Known>)
+where
+    DeserializeGuard<K>: Trim<Scope = NamespaceResourceScope>,
+{
+    let watches = optional_kinds::watches::<K>(shared, namespaces, Missing::Warn);
+    let store = watches.store().clone();
+    let context = Context { shared: shared.clone(), known: known.clone(), store: store.clone() };
+    control_loop::run(context, store, control_loop::triggers(watches, due), Config::default().concurrency(CONCURRENCY))
+        .await;
+}
+
+/// Returns an object whose UID, generation or reconcile annotation has changed. The start of a deletion increments the
+/// generation. The objects that name the same account or database are returned too, because one of them may take it over.
+fn due<K: Managed>(change: &Changed<DeserializeGuard<K>>, store: &Store<DeserializeGuard<K>>) -> Vec<ClusterKey> {
+    if !change.differs(|it| (it.uid(), it.meta().generation, it.annotations().get(ANNOTATION_RECONCILE).cloned())) {
+        return Vec::new();
+    }
+    let is_same = |one: &K, other: &K| {
+        (&one.meta().namespace, one.cluster_name()) == (&other.meta().namespace, other.cluster_name())
+            && one.sql_name() == other.sql_name()
     };
-    control_loop::while_leading(&shared, control_both).await;
-}
-
-async fn control_all<K: Managed>(shared: &Shared, watches: Vec<Events<K>>, known: &watch::Receiver<Known>) {
-    let loops: Vec<_> = watches.into_iter().map(|events| control(shared, known, events)).collect();
-    join_all(loops).await;
-}
-
-async fn control<K: Managed>(shared: &Shared, known: &watch::Receiver<Known>, events: Events<K>) {
-    let (store, writer) = store();
-    let context = Arc::new(Context { shared: shared.clone(), known: known.clone(), store: store.clone() });
-    let (cached, mut seen) = (store.clone(), BTreeMap::new());
-    let triggers = control_loop::triggers(writer, events, move || changed(&cached, &mut seen));
-    let reconcile = move |object| reconcile::reconcile(object, Arc::clone(&context)).boxed();
-    control_loop::run("users", store, triggers, Config::default().concurrency(CONCURRENCY), reconcile).await;
-}
-
-/// Returns the objects whose [`Revision`] is not in `seen`, and updates `seen`. The start of a deletion increments the
-/// generation. Objects with the same [`Target`] as a changed or removed one are returned too, because one of them may
-/// take over the account or database.
-fn changed<K: Managed>(
-    store: &Store<DeserializeGuard<K>>,
-    seen: &mut BTreeMap<Revision, Option<Target>>,
-) -> Vec<ObjectRef<DeserializeGuard<K>>> {
-    let entry = |object: &DeserializeGuard<K>| {
-        let revision =
-            (object.uid(), object.meta().generation, object.annotations().get(ANNOTATION_RECONCILE).cloned());
-        let target = object.0.as_ref().ok().map(|it| (it.namespace(), it.cluster_name().to_owned(), it.sql_name()));
-        (revision, target)
+    let is_rival = |other: &K| change.versions().flat_map(|it| &it.0).any(|changed| is_same(changed, other));
+    let rivals = match change.is_first_list {
+        // Each rival has its own trigger.
+        true => Vec::new(),
+        false => store.state_filter(|other| other.0.as_ref().is_ok_and(is_rival)),
     };
-    let objects = store.state();
-    let entries: Vec<(Revision, Option<Target>)> = objects.iter().map(|object| entry(object)).collect();
-    let before = std::mem::replace(seen, entries.iter().cloned().collect());
-    let differs = |revision: &Revision| before.contains_key(revision) != seen.contains_key(revision);
-    let touched = before.iter().chain(seen.iter()).filter(|(revision, _)| differs(revision));
-    let touched: BTreeSet<&Target> = touched.filter_map(|(_, target)| target.as_ref()).collect();
-    let due = objects.iter().zip(&entries).filter(|(_, (revision, target))| {
-        differs(revision) || target.as_ref().is_some_and(|target| touched.contains(target))
-    });
-    due.map(|(object, _)| ObjectRef::from_obj(&**object)).collect()
+    change.versions().chain(rivals.iter().map(AsRef::as_ref)).map(key_of).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::watcher::Event;
+    use std::collections::BTreeSet;
+
+    use kube::runtime::{
+        reflector::{ObjectRef, store},
+        watcher::Event,
+    };
     use serde_json::json;
 
     use super::*;
@@ -122,12 +106,14 @@ mod tests {
     /// Returns, for each event, the names of the objects that are reconciled, separated by spaces.
     fn reconciled(events: &[Event<DeserializeGuard<MysqlUser>>]) -> Vec<String> {
         let (cached, mut writer) = store::<DeserializeGuard<MysqlUser>>();
-        let (mut seen, mut all) = (BTreeMap::new(), Vec::new());
+        let mut all = Vec::new();
         for event in events {
+            let (Event::Apply(object) | Event::Delete(object)) = event else { unreachable!() };
+            let old = cached.get(&ObjectRef::from_obj(object));
             writer.apply_watcher_event(event);
-            let mut due: Vec<String> = changed::<MysqlUser>(&cached, &mut seen).into_iter().map(|it| it.name).collect();
-            due.sort();
-            all.push(due.join(" "));
+            let change = Changed { old, new: cached.get(&ObjectRef::from_obj(object)), is_first_list: false };
+            let names = BTreeSet::from_iter(due::<MysqlUser>(&change, &cached).into_iter().map(|key| key.name));
+            all.push(Vec::from_iter(names).join(" "));
         }
         all
     }
@@ -147,6 +133,6 @@ mod tests {
             Event::Apply(object("new", "app", 1, "")),
             Event::Delete(object("old", "app", 1, "")),
         ];
-        assert_eq!(reconciled(&events), ["old", "etl", "new old", "new"]);
+        assert_eq!(reconciled(&events), ["old", "etl", "new old", "new old"]);
     }
 }

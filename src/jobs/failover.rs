@@ -340,7 +340,7 @@ impl LeaseClient {
             if lease.pass(started) {
                 let timing = self.timing();
                 match self.journal(timing).renew(&self.record, &self.identity).await {
-                    Ok(()) => lease.renewed_with(timing, started, self.clock.now()),
+                    Ok(()) => lease.renewed(timing, started, self.clock.now()),
                     Err(JournalError::Lost(reason)) => {
                         tracing::warn!(recovery = self.record, reason, "lost the executor lease on the MysqlFailover");
                         lease.lost();

@@ -34,7 +34,7 @@ impl Audited for MysqlRegistration {
             action: change.what.clone(),
             server: change.server.clone().unwrap_or_default(),
             author: change.by.clone(),
-            reason: change.said.clone(),
+            reason: change.details.clone(),
             at: change.at.0.to_string(),
         };
         (self.name_any(), self.spec.changes.iter().map(entry).collect())
@@ -111,7 +111,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::telemetry::logging::tests::Lines;
+    use crate::telemetry::logging::testing::Lines;
 
     /// Returns the message, action and author of each line that the change logs. `null` means that the object does not
     /// exist.

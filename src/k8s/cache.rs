@@ -13,7 +13,7 @@ mod shape;
 
 use std::{borrow::Cow, fmt::Debug};
 
-use futures::{StreamExt, TryStreamExt, stream::BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use kube::{
     Api, Resource,
     core::{DynamicResourceScope, ObjectMeta},
@@ -27,13 +27,13 @@ pub(crate) use self::{
     metadata::{excess, lacks_finalizers},
     parse::{lean_metadata, lean_spec},
 };
-use super::mirror;
+use super::watches::{self, Cached, Events};
 
 /// Objects per page of the list with which a watch starts. The client holds about three copies of a page while it parses it.
 const PAGE: u32 = 10;
 
 /// A kind whose objects the operator keeps in memory.
-pub(crate) trait Trim: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static {
+pub(crate) trait Trim: Cached {
     /// Objects per page of a list.
     const PAGE: u32 = PAGE;
     /// The parts of the JSON that are parsed.
@@ -115,8 +115,8 @@ where
     Ok(lean::<K, false>(api).get_opt(name).await?.map(|object| object.0))
 }
 
-/// Like [`mirror::watch`], but yields trimmed objects.
-pub(crate) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, watcher::Result<Event<K>>> {
+/// Like [`watches::events`], but yields trimmed objects.
+pub(crate) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> Events<K> {
     let unwrap = |event: Event<Trimmed<K>>| match event {
         Event::Init => Event::Init,
         Event::InitApply(object) => Event::InitApply(object.0),
@@ -124,7 +124,7 @@ pub(crate) fn watch<K: Trim>(api: Api<K>, config: watcher::Config) -> BoxStream<
         Event::Apply(object) => Event::Apply(object.0),
         Event::Delete(object) => Event::Delete(object.0),
     };
-    mirror::watch(lean::<K, true>(api), config.page_size(K::PAGE)).map_ok(unwrap).boxed()
+    watches::events(lean::<K, true>(api), config.page_size(K::PAGE)).map_ok(unwrap).boxed()
 }
 
 #[cfg(test)]

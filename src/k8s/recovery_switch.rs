@@ -5,19 +5,15 @@
 
 use std::net::IpAddr;
 
-use futures::StreamExt;
 use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use kube::{
-    Api, Client, ResourceExt,
-    runtime::watcher::{self, Event},
-};
+use kube::{Api, Client, ResourceExt, runtime::watcher};
 use tokio::sync::watch;
 
 use super::{
     apply::apply,
-    deadline::{CAS_ATTEMPTS_MAX, CallError, call},
-    mirror::{self, Mirror},
+    deadline::{Attempt, CAS_ATTEMPTS_MAX, CallError, call, retry_on_conflict},
+    watches::{Watches, events},
 };
 use crate::{k8s::POST, v1alpha1::mysql_registration::AuditEntry};
 
@@ -54,19 +50,13 @@ impl Recoveries {
 pub(crate) type RecoverySwitchReceiver = watch::Receiver<Option<Recoveries>>;
 
 /// Reads and writes the global recovery switch of one operator installation.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(crate) struct Switch {
     api: Api<ConfigMap>,
     namespace: String,
     name: String,
     /// Audit entries of the switch, as last read.
     audit_entries: watch::Sender<Vec<AuditEntry>>,
-}
-
-impl std::fmt::Debug for Switch {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Switch").field("name", &self.name).finish_non_exhaustive()
-    }
 }
 
 impl Switch {
@@ -82,12 +72,11 @@ impl Switch {
     /// # Errors
     /// [`CallError`]. The change may still have taken effect.
     pub(crate) async fn put(&self, on: bool, user: &str) -> Result<(), CallError> {
-        let mut attempt = 1;
-        loop {
+        let attempt = |_| async {
             let before =
                 call("read the ConfigMap that enables or disables recoveries", self.api.get_opt(&self.name)).await?;
             if is_on(before.as_ref()) == on {
-                return Ok(());
+                return Ok(Attempt::Done(()));
             }
             let object = self.object(before.as_ref(), on, user);
             let written = match before {
@@ -96,12 +85,11 @@ impl Switch {
                 None => call(WRITE, self.api.create(&POST, &object)).await,
             };
             match written {
-                Err(error) if (error.is_conflict() || error.is_already_exists()) && attempt < CAS_ATTEMPTS_MAX => {
-                    attempt += 1
-                }
-                done => return done.map(drop),
+                Err(error) if error.is_conflict() || error.is_already_exists() => Ok(Attempt::Conflict(error)),
+                written => written.map(|_| Attempt::Done(())),
             }
-        }
+        };
+        retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await?
     }
 
     /// Builds the next version of the ConfigMap, with a new audit entry appended. It carries the `resourceVersion` of
@@ -131,39 +119,25 @@ impl Switch {
     /// Watches the ConfigMap and publishes the state of the switch to `sender`, until that channel has no receivers.
     pub(crate) async fn follow(self, sender: watch::Sender<Option<Recoveries>>) {
         let config = watcher::Config::default().fields(&format!("metadata.name={}", self.name));
-        let mut stream = mirror::watch(self.api.clone(), config);
-        let (mut mirror, Self { namespace, name, .. }) = (Mirror::default(), &self);
-        while let Some(event) = stream.next().await {
-            match event {
-                Ok(event) => self.publish(&mut mirror, event, &sender),
+        let mut watches = Watches::with([self.api.clone()], |api| events(api, config.clone()));
+        let Self { namespace, name, .. } = &self;
+        while !sender.is_closed() {
+            watches.changed().await;
+            if watches.is_complete() {
+                self.publish(watches.store().find(|object| object.name_any() == *name).as_deref(), &sender);
+            } else if watches.refusal().is_some_and(|status| status.code == 403) {
                 // If the operator has never been allowed to read the ConfigMap, treat it as missing.
-                Err(watcher::Error::InitialListFailed(kube::Error::Api(status))) if status.code == 403 => {
-                    if sender.send_if_modified(|on| on.is_none() && on.replace(Recoveries::Enabled).is_none()) {
-                        tracing::warn!(
-                            namespace,
-                            name,
-                            "no permission to read the ConfigMap; assuming that recoveries are enabled"
-                        );
-                    }
-                }
-                Err(error) => tracing::debug!(namespace, name, %error, "failed to watch the ConfigMap; retrying"),
-            }
-            if sender.is_closed() {
-                return;
+                sender.send_replace(Some(Recoveries::Enabled));
+                tracing::warn!(
+                    namespace,
+                    name,
+                    "no permission to read the ConfigMap; assuming that recoveries are enabled"
+                );
             }
         }
     }
 
-    fn publish(
-        &self,
-        mirror: &mut Mirror<ConfigMap>,
-        event: Event<ConfigMap>,
-        sender: &watch::Sender<Option<Recoveries>>,
-    ) {
-        if !mirror.apply(event) {
-            return;
-        }
-        let own = mirror.objects().find(|object| object.name_any() == self.name);
+    fn publish(&self, own: Option<&ConfigMap>, sender: &watch::Sender<Option<Recoveries>>) {
         let audit_entries = own.map(audit_entries).unwrap_or_default();
         let (on, last) = (is_on(own), audit_entries.last().filter(|entry| entry.what == DISABLE));
         let now = if on { Recoveries::Enabled } else { Recoveries::Disabled(self.disabled_message(last)) };

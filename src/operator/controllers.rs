@@ -6,10 +6,10 @@ use tokio::sync::watch;
 use super::Settings;
 use crate::controllers::{
     backups,
-    cluster::mysql_cluster::Controller,
+    cluster::ClusterController,
     failover::finalizers::Finalizers,
     fleet, instances,
-    model::Known,
+    model::{ClusterStore, Known},
     optional_kinds,
     shared::Shared,
     tasks::{Task, spawn},
@@ -21,12 +21,18 @@ use crate::controllers::{
 pub(super) struct Controllers {
     settings: Settings,
     pub(super) known: watch::Receiver<Known>,
+    store: ClusterStore,
     finalizers: Finalizers,
 }
 
 impl Controllers {
-    pub(super) fn new(settings: &Settings, clusters: &Controller) -> Self {
-        Self { settings: settings.clone(), known: clusters.clusters(), finalizers: clusters.finalizers() }
+    pub(super) fn new(settings: &Settings, clusters: &ClusterController) -> Self {
+        Self {
+            settings: settings.clone(),
+            known: clusters.clusters(),
+            store: clusters.store(),
+            finalizers: clusters.finalizers(),
+        }
     }
 
     /// Starts the controllers for the clusters that `shared` serves. Fleets and finalizers belong to the first shard.
@@ -42,8 +48,9 @@ impl Controllers {
                 settings.nodes,
                 own_pod,
                 known(),
+                self.store.clone(),
             )),
-            spawn(backups::run(shared.clone(), settings.backups.clone(), namespaces(), known())),
+            spawn(backups::run(shared.clone(), settings.backups.clone(), namespaces(), known(), self.store.clone())),
         ];
         tasks.extend(settings.users.then(|| spawn(users::run(shared.clone(), namespaces(), known()))));
         if shared.shard.is_none_or(|shard| shard == 0) {

@@ -9,8 +9,15 @@ use std::{
 use baton::{
     core::{
         maintain::rebuild::{CloneProbe, CloneProgress, DecisionInputs, Plan, Refusal, clone_progress, plan},
-        model::{action::Action, gtid::GtidSet, id::ServerAddr, observation::Receiver, policy::Policy, time::Mono},
-        report::status::{Acknowledged, Quarantined},
+        model::{
+            action::Action,
+            gtid::GtidSet,
+            id::ServerAddr,
+            observation::Receiver,
+            policy::Policy,
+            quarantine::{Acknowledged, Quarantined},
+            time::Mono,
+        },
     },
     mysql::clone::{CloneError, Cloner},
     testing::{
@@ -103,7 +110,7 @@ fn rebuild_policy() -> Policy {
 async fn planned(topology: &Topology, as_account: &str) -> Result<Plan, Refusal> {
     let looks = probe_all(topology, as_account).await;
     let [old, new] = [0, 1].map(|index| topology.servers[index].addr().clone());
-    let [seen, primary] = [&old, &new].map(|addr| looks[addr].clone().unwrap().look);
+    let [seen, primary] = [&old, &new].map(|addr| looks[addr].clone().unwrap().observation);
     let one = Quarantined {
         server: old,
         version: seen.identity.version,

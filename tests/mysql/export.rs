@@ -4,8 +4,8 @@
 use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
 
 use baton::{
+    backup::export::{ExportRequest, Manifest, save},
     core::model::{gtid::GtidSet, id::ServerAddr, observation::Observation, snapshot::extra, time::Mono},
-    jobs::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
         options::{Tls, TlsMode},

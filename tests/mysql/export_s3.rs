@@ -5,12 +5,13 @@ use std::{collections::BTreeMap, path::Path, process::Stdio, time::Duration};
 
 use baton::{
     api::MysqlClusterSpec,
+    backup::export::Manifest,
     controllers::quarantine::export_job::{Export, settings_of},
-    core::{
-        model::{gtid::GtidSet, id::ClusterKey},
-        report::status::{Acknowledged, Quarantined},
+    core::model::{
+        gtid::GtidSet,
+        id::ClusterKey,
+        quarantine::{Acknowledged, Quarantined},
     },
-    jobs::export::Manifest,
     k8s::jobs::Work,
     testing::{
         folder::Folder,

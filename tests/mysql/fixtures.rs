@@ -160,7 +160,8 @@ async fn writers_move_away_from_a_mysql_97_that_was_cut_off() {
 
 /// Runs `baton-writers` with `args`. Returns whether it succeeded, and its JSON output.
 fn writers_program(args: &[&str]) -> (bool, serde_json::Value) {
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_baton-writers")).args(args).output().unwrap();
+    let output =
+        std::process::Command::new(concat!(env!("CARGO_BIN_EXE_baton"), "-writers")).args(args).output().unwrap();
     (output.status.success(), serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}")))
 }
 
@@ -201,7 +202,7 @@ async fn writers_http_api_responds_while_writing() {
     let address = topology.servers[0].addr().to_string();
     let args = ["serve", "--addresses", &address, "--listen", &format!("127.0.0.1:{port}")].map(str::to_owned);
     let null = std::path::Path::new("/dev/null");
-    let _writers = Process::start(env!("CARGO_BIN_EXE_baton-writers"), &args, null).unwrap();
+    let _writers = Process::start(concat!(env!("CARGO_BIN_EXE_baton"), "-writers"), &args, null).unwrap();
     let listens = async || Ok(TcpStream::connect(("127.0.0.1", port)).await.is_ok());
     eventually("the writers listen", 120 * SECOND, listens).await.unwrap();
     tokio::time::sleep(5 * SECOND).await;

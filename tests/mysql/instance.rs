@@ -11,6 +11,7 @@ mod rewind;
 use std::{fs, path::Path, process::Command, time::Instant};
 
 use baton::{
+    backup::export::Manifest,
     core::instances::{
         cause::{Cause, Problem},
         protocol::{
@@ -19,7 +20,6 @@ use baton::{
         },
         settings::Config,
     },
-    jobs::export::Manifest,
     on_series,
     testing::{
         folder::Folder,

@@ -138,7 +138,8 @@ fn control_loop_status_writes_and_tls_exist_once() {
         "k8s",
         "operator",
     ];
-    assert_eq!(files_with(&modules, r"(?s)\bruntime::.*\bapplier\("), ["src/controllers/control_loop.rs"]);
+    assert_eq!(files_with(&modules, r"\bController::(new|for_stream)\("), ["src/controllers/control_loop.rs"]);
+    assert_eq!(files_with(&modules, r"\bstore::Writer\b|\breflector\("), ["src/k8s/watches.rs"]);
     assert_eq!(files_with(&modules, r"\.(replace|patch)_status\("), ["src/k8s/status.rs"]);
     assert_eq!(files_with(&modules, r"\bServerConfig\b"), ["crates/baton-http/src/tls.rs"]);
 }

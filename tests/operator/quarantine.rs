@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use baton::{
-    jobs::export::Manifest,
+    backup::export::Manifest,
     testing::{
         folder::Folder,
         kubelet::Kubelet,

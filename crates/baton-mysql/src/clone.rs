@@ -94,7 +94,7 @@ impl Cloner {
     /// [`SessionError`].
     pub async fn inspect(&mut self, errant: Option<&GtidSet>) -> Result<CloneProbe, SessionError> {
         let facts = if self.session.version.has_clone() { self.facts(errant).await? } else { Facts::default() };
-        Ok(CloneProbe { look: *self.probe().await?, facts })
+        Ok(CloneProbe { observation: *self.probe().await?, facts })
     }
 
     async fn facts(&mut self, errant: Option<&GtidSet>) -> Result<Facts, SessionError> {

@@ -24,12 +24,13 @@ pub struct Account {
     pub password: SecretString,
 }
 
-impl Account {
-    /// Returns whether both accounts have the same user and password.
-    pub fn is(&self, other: &Self) -> bool {
+impl PartialEq for Account {
+    fn eq(&self, other: &Self) -> bool {
         self.credentials() == other.credentials()
     }
+}
 
+impl Account {
     /// Returns the user and the plaintext password, for use in an SQL statement.
     pub fn credentials(&self) -> (&str, &str) {
         (&self.user, self.password.expose_secret())
@@ -120,7 +121,7 @@ impl Tls {
 struct Templates(#[debug(skip)] Arc<Mutex<BTreeMap<Option<String>, Opts>>>);
 
 /// Connection options for the servers of one cluster.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Options {
     /// The operator's account.
     pub operator: Account,

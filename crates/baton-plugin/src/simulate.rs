@@ -4,10 +4,10 @@ use baton_api::v1alpha1::MysqlCluster;
 use baton_client::render::{pods::PodNames, record};
 use baton_core::{
     failover::recovery::CandidateRecord,
+    model::topology::Role,
     report::{
         prediction::{FailurePrediction, OperatorResponse, PredictedAction, PredictedHook},
         reason::Reason,
-        status::Role,
     },
 };
 use serde_json::json;

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use jiff::Timestamp;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 
 use super::{
     Problem, archiver, assignment,
@@ -25,7 +24,6 @@ use crate::{
     },
     controllers::{
         control::Managers,
-        control_loop::per_cluster::ClusterController,
         instances::{
             InstanceSettings,
             engine_view::{EngineView, Marks},
@@ -50,8 +48,6 @@ use crate::{
     },
 };
 
-/// Time between two reconciliations. It bounds the delay with which the archiver learns of a new primary.
-const INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the Secrets and the Deployment are read again.
 const REFRESH: Duration = Duration::from_secs(10);
 
@@ -67,7 +63,6 @@ pub(super) struct BackupController {
     shared: Shared,
     settings: Option<InstanceSettings>,
     key: ClusterKey,
-    objects: watch::Receiver<Objects>,
     marks: Marks,
     /// The last result of `read_support`, with its time and the UID and generation of the cluster.
     support: Option<(Instant, String, Result<Support, Problem>)>,
@@ -83,27 +78,10 @@ impl Drop for BackupController {
     }
 }
 
-impl ClusterController for BackupController {
-    fn run_once(&mut self) -> BoxFuture<'_, Duration> {
-        Box::pin(async move {
-            let objects = self.objects.borrow().clone();
-            if self.shared.leads() {
-                Box::pin(self.reconcile(&objects)).await;
-            }
-            INTERVAL
-        })
-    }
-}
-
 impl BackupController {
-    pub(super) fn new(
-        shared: &Shared,
-        settings: Option<InstanceSettings>,
-        key: ClusterKey,
-        objects: watch::Receiver<Objects>,
-    ) -> Self {
+    pub(super) fn new(shared: &Shared, settings: Option<InstanceSettings>, key: ClusterKey) -> Self {
         let (marks, support, archiver, report, debounce) = Default::default();
-        Self { shared: shared.clone(), settings, key, objects, marks, support, archiver, report, debounce }
+        Self { shared: shared.clone(), settings, key, marks, support, archiver, report, debounce }
     }
 
     fn api(&self) -> &Client {
@@ -121,7 +99,10 @@ impl BackupController {
         }
     }
 
-    async fn reconcile(&mut self, objects: &Objects) {
+    pub(super) async fn reconcile(&mut self, objects: &Objects) {
+        if !self.shared.leads() {
+            return;
+        }
         let cluster = objects.cluster.as_deref().filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
         let Some(cluster) = cluster.filter(|cluster| cluster.spec.backup.is_some()) else {
             let why = if cluster.is_some() { "has no spec.backup" } else { "does not exist or is invalid" };

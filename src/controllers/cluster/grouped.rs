@@ -1,4 +1,4 @@
-//! Groups the objects of one kind by the cluster that they name, and finds the groups that have changed.
+//! Watches a kind whose objects name a cluster, and reports the objects of each cluster in which one has changed.
 //!
 //! One task does this for all namespaces, so a change in one cluster must not cost much for the others. Only changed groups
 //! are copied, and a very large group is copied at most twice a second.
@@ -8,10 +8,18 @@ use std::{
     time::Duration,
 };
 
-use kube::{Resource, ResourceExt, core::DeserializeGuard};
-use tokio::time::{Instant, sleep_until};
+use kube::{Api, Resource, core::DeserializeGuard};
+use tokio::time::{Instant, timeout_at};
 
-use crate::core::model::id::ClusterKey;
+use crate::{
+    controllers::model::key_of,
+    core::model::id::ClusterKey,
+    k8s::{
+        audit::{Audited, log_change},
+        cache::Trim,
+        watches::{Cached, Changed, Watches},
+    },
+};
 
 /// Number of objects of one kind in one cluster above which their changes are batched. A cluster normally has far
 /// fewer.
@@ -19,105 +27,96 @@ const LARGE: usize = 500;
 /// Shortest time between two change reports for a cluster that has more than `LARGE` objects of one kind.
 const BATCH: Duration = Duration::from_millis(500);
 
-/// Objects of one kind, grouped by cluster, as they were last reported.
-#[derive(Debug, Default)]
-pub(super) struct Grouped {
-    reported: BTreeMap<ClusterKey, Reported>,
-    /// The objects that cannot be parsed and have already been logged.
-    unreadable: BTreeSet<ClusterKey>,
-    /// Time at which the first batched change is due.
-    due: Option<Instant>,
+/// The objects of one kind, grouped by cluster.
+pub(super) struct Grouped<K: Cached> {
+    pub(super) watches: Watches<DeserializeGuard<K>>,
+    cluster_name: fn(&K) -> &str,
+    /// The clusters with a change that has not been reported.
+    unreported: BTreeSet<ClusterKey>,
+    /// The time before which each large group is not reported again.
+    batched: BTreeMap<ClusterKey, Instant>,
 }
 
-#[derive(Debug)]
-struct Reported {
-    /// The `resourceVersion` of each object.
-    versions: Vec<Option<String>>,
-    at: Instant,
-}
-
-impl Grouped {
-    /// Returns all objects of each cluster whose objects have changed since the last call. The list is empty for a
-    /// cluster whose last object is gone.
-    pub(super) fn changes<'a, K: Resource + Clone + 'a>(
-        &mut self,
-        found: impl Iterator<Item = &'a DeserializeGuard<K>>,
-        cluster: impl Fn(&K) -> &str,
-    ) -> Vec<(ClusterKey, Vec<K>)> {
-        let (mut groups, mut unreadable) = (BTreeMap::<_, Vec<&K>>::new(), BTreeSet::new());
-        for guard in found {
-            let namespace = guard.meta().namespace.as_deref().unwrap_or_default();
-            match &guard.0 {
-                Ok(object) => groups.entry((namespace, cluster(object))).or_default().push(object),
-                Err(invalid) => {
-                    let object = ClusterKey { namespace: namespace.to_owned(), name: guard.name_any() };
-                    if !self.unreadable.contains(&object) {
-                        tracing::warn!(%object, error = invalid.error, "ignoring an object that cannot be parsed");
-                    }
-                    unreadable.insert(object);
-                }
-            }
-        }
-        (self.unreadable, self.due) = (unreadable, None);
-        let (mut before, mut changes, now) = (std::mem::take(&mut self.reported), Vec::new(), Instant::now());
-        for ((namespace, name), objects) in groups {
-            let key = ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() };
-            let versions = || objects.iter().map(|object| &object.meta().resource_version);
-            let reported = match before.remove(&key) {
-                Some(old) if old.versions.iter().eq(versions()) => old,
-                Some(old) if objects.len() > LARGE && now < old.at + BATCH => {
-                    self.due = self.due.into_iter().chain([old.at + BATCH]).min();
-                    old
-                }
-                _ => {
-                    changes.push((key.clone(), objects.iter().copied().cloned().collect()));
-                    Reported { versions: versions().cloned().collect(), at: now }
-                }
-            };
-            self.reported.insert(key, reported);
-        }
-        changes.extend(before.into_keys().map(|key| (key, Vec::new())));
-        changes
+impl<K: Cached + Audited> Grouped<K>
+where
+    DeserializeGuard<K>: Trim,
+{
+    pub(super) fn new(apis: Vec<Api<DeserializeGuard<K>>>, cluster_name: fn(&K) -> &str) -> Self {
+        Self { watches: Watches::new(apis), cluster_name, unreported: BTreeSet::new(), batched: BTreeMap::new() }
     }
 
-    /// Waits until a batched change is due. [`Self::changes`] must then be called again.
-    pub(super) async fn due(&self) {
-        match self.due {
-            Some(due) => sleep_until(due).await,
-            None => std::future::pending().await,
+    /// Waits for a change, and returns the objects of each changed cluster, ordered by name. The list is empty for a
+    /// cluster whose last object is gone. Cancelling the wait loses nothing.
+    pub(super) async fn changed(&mut self) -> BTreeMap<ClusterKey, Vec<K>> {
+        let changes = match self.unreported.iter().filter_map(|key| self.batched.get(key)).min() {
+            Some(due) => timeout_at(*due, self.watches.changed()).await.unwrap_or_default(),
+            None => self.watches.changed().await,
+        };
+        log_changes(&changes);
+        let cluster = |object: &K| ClusterKey { name: (self.cluster_name)(object).to_owned(), ..key_of(object) };
+        self.unreported.extend(changes.iter().flat_map(Changed::versions).flat_map(|guard| &guard.0).map(cluster));
+        let now = Instant::now();
+        self.batched.retain(|_, until| *until > now);
+        let due = self.unreported.extract_if(.., |key| !self.batched.contains_key(key));
+        let mut groups = BTreeMap::from_iter(due.map(|key| (key, Vec::new())));
+        for object in self.watches.store().state().iter().flat_map(|guard| &guard.0) {
+            groups.entry(cluster(object)).and_modify(|group| group.push(object.clone()));
+        }
+        for (key, group) in &mut groups {
+            group.sort_by(|a, b| a.meta().name.cmp(&b.meta().name));
+            self.batched.extend((group.len() > LARGE).then(|| (key.clone(), now + BATCH)));
+        }
+        groups
+    }
+}
+
+/// Logs the changes of audit entries, and the objects that can no longer be parsed.
+pub(super) fn log_changes<K: Cached + Audited>(changes: &[Changed<DeserializeGuard<K>>]) {
+    for Changed { old, new, is_first_list } in changes {
+        if !is_first_list {
+            log_change(old.as_deref(), new.as_deref());
+        }
+        if let Some(guard @ DeserializeGuard(Err(invalid))) = new.as_deref()
+            && old.as_ref().is_none_or(|old| old.0.is_ok())
+        {
+            tracing::warn!(object = %key_of(guard), error = invalid.error, "ignoring an object that cannot be parsed");
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use k8s_openapi::api::core::v1::ConfigMap;
     use serde_json::json;
 
     use super::*;
+    use crate::{k8s::watches::apis, testing::api_server::ApiServer, v1alpha1::MysqlSwitchover};
 
-    fn object(namespace: &str, version: usize) -> DeserializeGuard<ConfigMap> {
-        let metadata = json!({ "name": "one", "namespace": namespace, "resourceVersion": version.to_string() });
-        serde_json::from_value(json!({ "metadata": metadata })).unwrap()
-    }
-
-    /// Returns the namespace and the number of objects of each cluster whose objects have changed.
-    fn changes(grouped: &mut Grouped, objects: &[DeserializeGuard<ConfigMap>]) -> Vec<String> {
-        let changes = grouped.changes(objects.iter(), |_| "shop");
-        changes.iter().map(|(key, group)| format!("{} {}", key.namespace, group.len())).collect()
+    /// Returns the namespace and the number of objects of each cluster in the next report that has any.
+    async fn changes(grouped: &mut Grouped<MysqlSwitchover>) -> Vec<String> {
+        loop {
+            let groups = grouped.changed().await;
+            if !groups.is_empty() {
+                return groups.iter().map(|(key, group)| format!("{} {}", key.namespace, group.len())).collect();
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn changes_of_a_large_group_are_batched_and_do_not_delay_a_small_one() {
-        let mut objects: Vec<_> = (0..2000).map(|version| object("a", version)).collect();
-        let mut grouped = Grouped::default();
-        assert_eq!(changes(&mut grouped, &objects), ["a 2000"]);
-        objects.extend([object("a", 2000), object("b", 2001)]);
-        assert_eq!(changes(&mut grouped, &objects), ["b 1"]);
-        grouped.due().await;
-        assert_eq!(changes(&mut grouped, &objects), ["a 2001"]);
-        objects.pop();
-        assert_eq!(changes(&mut grouped, &objects), ["b 0"]);
-        assert_eq!(grouped.due, None);
+        let server = ApiServer::new();
+        let put = |namespace: &str, index: usize| {
+            let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlSwitchover",
+                "metadata": { "name": format!("move-{index}"), "namespace": namespace }, "spec": { "clusterName": "shop" } });
+            server.put("mysqlswitchovers", &object);
+        };
+        (0..=LARGE).for_each(|index| put("a", index));
+        let mut grouped = Grouped::<MysqlSwitchover>::new(apis(&server.client(), &[]), |it| &it.spec.cluster_name);
+        assert_eq!(changes(&mut grouped).await, ["a 501"]);
+        put("a", 501);
+        put("b", 0);
+        assert_eq!(changes(&mut grouped).await, ["b 1"]);
+        assert_eq!(changes(&mut grouped).await, ["a 502"]);
+        server.remove("mysqlswitchovers", "b", "move-0");
+        assert_eq!(changes(&mut grouped).await, ["b 0"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Converts Kubernetes resources into the inputs of the engine and the options of the MySQL sessions.
+//! Converts Kubernetes resources into the inputs of the engine.
 
 use jiff::Timestamp;
 
@@ -6,7 +6,6 @@ use crate::{
     controllers::{cluster::validation, failover::history::history_at, model::resources::Objects},
     core::model::id::ClusterKey,
     engine::facts::{Desired, History},
-    mysql::options::{Account, Options},
 };
 
 /// Converts the validated spec into the engine's desired state.
@@ -26,30 +25,14 @@ pub(crate) fn history(objects: &Objects, key: &ClusterKey) -> History {
     history_at(objects, key, Timestamp::now())
 }
 
-/// Checks whether two sets of session options are equivalent, so that open sessions can be kept.
-pub(crate) fn same_options(a: &Options, b: &Options) -> bool {
-    let same = |a: &Option<Account>, b: &Option<Account>| match (a, b) {
-        (Some(a), Some(b)) => a.is(b),
-        (a, b) => a.is_none() == b.is_none(),
-    };
-    a.operator.is(&b.operator)
-        && same(&a.operator_before, &b.operator_before)
-        && same(&a.replication, &b.replication)
-        && a.networks == b.networks
-        && a.tls == b.tls
-        && a.queries == b.queries
-        && a.read_replica_hosts == b.read_replica_hosts
-        && a.keeps_semi_sync == b.keeps_semi_sync
-        && a.heartbeat_ms == b.heartbeat_ms
-        && a.check_factor == b.check_factor
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::*;
-    use crate::controllers::{cluster::validation::tests::desired as validated, model::connect::session_options};
+    use crate::{
+        controllers::{cluster::validation::tests::desired as validated, model::connect::session_options},
+        mysql::options::Options,
+    };
 
     #[tokio::test]
     async fn sessions_restart_when_the_networks_or_the_previous_account_change() {
@@ -58,8 +41,8 @@ mod tests {
             session_options(&validated(spec).await.unwrap().connect)
         };
         let (open, limited) = (of(&[]).await, of(&["10.0.0.0/8"]).await);
-        assert!(same_options(&limited, &limited.clone()));
-        assert!(!same_options(&open, &limited));
-        assert!(!same_options(&open, &Options { operator_before: Some(open.operator.clone()), ..open.clone() }));
+        assert_eq!(limited, of(&["10.0.0.0/8"]).await);
+        assert_ne!(open, limited);
+        assert_ne!(open, Options { operator_before: Some(open.operator.clone()), ..open.clone() });
     }
 }

@@ -3,7 +3,6 @@
 //! The admission policy checks an author's right to the Secret that the spec names. An account from a Secret that the spec no
 //! longer names is therefore only used while the addresses and purposes stay as they were under that Secret.
 
-use secrecy::ExposeSecret;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
@@ -28,10 +27,6 @@ impl Use {
             purpose: Sha256::digest(purpose).into(),
         }
     }
-
-    fn has_account(&self, other: &Account) -> bool {
-        self.account.user == other.user && self.account.password.expose_secret() == other.password.expose_secret()
-    }
 }
 
 #[derive(Default)]
@@ -44,7 +39,7 @@ impl PreviousAccount {
     /// Records the current MySQL account. Returns the previous one if it may be used with this spec.
     pub(super) fn update(&mut self, account: &Account, spec: &MysqlClusterSpec) -> Option<Account> {
         let now = Use::new(account, spec);
-        if let Some(replaced) = self.current.take().filter(|last| !last.has_account(account)) {
+        if let Some(replaced) = self.current.take().filter(|last| last.account != *account) {
             self.previous = Some(replaced);
         }
         self.previous.take_if(|previous| previous.secret != now.secret && previous.purpose != now.purpose);

@@ -22,10 +22,14 @@ pub(crate) fn merge_registration(
         (desired.policy.paused, desired.policy.all_paused) = (true, Some(reason.clone()));
     }
     let addr = |server: &str| server.parse::<ServerAddr>().ok();
-    let downtimes = registered.downtimes.iter().chain(&registered.maintenance);
-    desired.policy.maintenance.extend(downtimes.filter_map(|entry| addr(&entry.server)));
+    desired.policy.maintenance.extend(maintained_servers(registered));
     let rules = registered.candidates.iter().filter_map(|one| Some((addr(&one.server)?, promotion_rule(one.rule))));
     desired.policy.promotion.registered = rules.collect();
     desired.registered = Arc::new(registered.clone());
     desired
+}
+
+/// Returns the servers with a registered downtime or maintenance.
+pub(super) fn maintained_servers(registered: &MysqlRegistrationSpec) -> impl Iterator<Item = ServerAddr> {
+    registered.downtimes.iter().chain(&registered.maintenance).filter_map(|entry| entry.server.parse().ok())
 }

@@ -350,7 +350,12 @@ fn conditions_of_view(view: &ClusterView) -> Vec<DesiredCondition> {
     };
     vec![
         condition_of("Ready", &view.ready),
-        DesiredCondition::new("FailoverReady", Truth::from(readiness.ready), readiness.reason, &failover_message(view)),
+        DesiredCondition::new(
+            "FailoverReady",
+            Truth::from(readiness.ready),
+            readiness.reason.name(),
+            &failover_message(view),
+        ),
         condition_of("Replicating", &view.replicating),
         condition_of("Durable", &view.durable),
         condition_of("Writable", &view.writable),

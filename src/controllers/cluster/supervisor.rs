@@ -273,13 +273,10 @@ impl Engine {
         self.pods.update(&spec.policy.servers, |addr| spec.primary.as_ref() == Some(addr) || in_view(addr));
         drop(view);
         let options = session_options(&spec.connect);
-        self.options.send_if_modified(|old| {
-            let changed = !inputs::same_options(old, &options);
-            if changed {
-                *old = Arc::new(options);
-            }
-            changed
-        });
+        // Equal options are kept, and with them the open sessions.
+        if **self.options.borrow() != options {
+            self.options.send_replace(Arc::new(options));
+        }
         let before = self.spec.send_replace(Arc::clone(spec));
         self.hooks.start_checks();
         let mut desired = inputs::desired(spec);

@@ -12,15 +12,12 @@ use super::supervisor;
 use crate::{
     controllers::{
         cluster::{
-            change::{Change, ClusterChange, Refusal},
+            ClusterController,
+            change::{Change, ClusterChange, InForce, Refusal},
             leadership,
-            mysql_cluster::Controller,
         },
         failover::orphans::Orphans,
-        model::{
-            desired::Desired,
-            resources::{ClusterResources, Objects},
-        },
+        model::resources::{ClusterResources, Objects},
         shared::{Shared, remote, shards},
         tasks::{Task, spawn},
     },
@@ -38,11 +35,8 @@ use crate::{
 const METRICS_LINGER: Duration = Duration::from_secs(1);
 
 /// Existing cluster and its supervisor task.
-pub(super) struct Supervised {
-    uid: Option<String>,
-    /// The last valid version, without what later rejected versions have turned off.
-    valid: Option<Arc<Desired>>,
-    pub(super) resources: watch::Sender<ClusterResources>,
+struct Supervised {
+    resources: watch::Sender<ClusterResources>,
     task: Option<Task>,
 }
 
@@ -63,7 +57,7 @@ struct Supervisor<'a> {
 /// paused.
 pub(crate) async fn supervise(
     shared: &Shared,
-    controller: Controller,
+    controller: ClusterController,
     changes: mpsc::Receiver<ClusterChange>,
     ready: &watch::Sender<bool>,
     stop: &CancellationToken,
@@ -165,19 +159,11 @@ impl Supervisor<'_> {
             }
             Change::Switchovers(all) => self.update_objects(&key, |objects| objects.switchovers = Arc::new(all)),
             Change::Operations(all) => self.update_objects(&key, |objects| objects.operations = Arc::new(all)),
-            Change::Desired(desired) => {
-                let entry = self.entry(&key, Some(desired.uid.clone()));
-                entry.accept(Arc::new(*desired));
-                let refusal = entry.resources.borrow().refusal.clone();
+            Change::Spec(InForce { desired, refusal }) => {
                 if self.monitors(&key) {
                     report_validity(self.shared, &key, refusal.as_ref());
                 }
-            }
-            Change::Invalid(refusal) => {
-                if self.monitors(&key) {
-                    report_validity(self.shared, &key, Some(&refusal));
-                }
-                self.entry(&key, None).refuse(refusal);
+                self.entry(&key).resources.send_modify(|it| (it.desired, it.refusal) = (desired, refusal));
             }
         }
         let resources = self.clusters.get(&key).map(|entry| entry.resources.borrow().clone());
@@ -198,17 +184,11 @@ impl Supervisor<'_> {
         self.update_orphan(key);
     }
 
-    /// Returns the supervisor of the cluster `key`, and starts it if necessary. A MysqlCluster with the same name but
-    /// another UID is a different cluster and gets a new supervisor.
-    fn entry(&mut self, key: &ClusterKey, uid: Option<String>) -> &mut Supervised {
-        let other = |entry: &Supervised| entry.uid.is_some() && uid.is_some() && entry.uid != uid;
-        if self.clusters.get(key).is_some_and(other) {
-            self.clusters.remove(key);
-        }
+    /// Returns the supervisor of the cluster `key`, and starts it if necessary.
+    fn entry(&mut self, key: &ClusterKey) -> &mut Supervised {
         self.orphans.remove(key);
         let objects = self.objects.get(key).cloned().unwrap_or_default();
         let entry = self.clusters.entry(key.clone()).or_insert_with(|| Supervised::new(objects));
-        entry.uid = uid.or(entry.uid.take());
         if self.started && entry.task.is_none() {
             entry.start(self.shared, key);
         }
@@ -217,38 +197,15 @@ impl Supervisor<'_> {
 }
 
 impl Supervised {
-    pub(super) fn new(objects: Objects) -> Self {
-        let resources = ClusterResources { objects, ..ClusterResources::default() };
-        Self { uid: None, valid: None, resources: watch::Sender::new(resources), task: None }
-    }
-
-    pub(super) fn accept(&mut self, desired: Arc<Desired>) {
-        // While the newest version cannot be parsed, a changed Secret or pod brings the earlier version again.
-        let is_newer = |refusal: &Refusal| self.valid.is_some() && refusal.generation > desired.generation;
-        let newer = self.resources.borrow().refusal.clone().filter(is_newer);
-        self.valid = Some(Arc::clone(&desired));
-        match newer {
-            Some(refusal) => self.refuse(refusal),
-            None => self.resources.send_modify(|it| (it.desired, it.refusal) = (Some(desired), None)),
-        }
-    }
-
-    pub(super) fn refuse(&mut self, refusal: Refusal) {
-        self.valid.take_if(|_| refusal.stop);
-        self.resources.send_modify(|resources| {
-            resources.desired = match (&self.valid, &refusal.off) {
-                (None, _) => None,
-                (Some(valid), Some(off)) => Some(off.apply(valid)),
-                (Some(_), None) => resources.desired.take(),
-            };
-            resources.refusal = Some(refusal);
-        });
+    fn new(objects: Objects) -> Self {
+        Self { resources: watch::Sender::new(ClusterResources { objects, ..ClusterResources::default() }), task: None }
     }
 
     fn start(&mut self, shared: &Shared, key: &ClusterKey) {
         let (process, cluster, resources) = (shared.clone(), key.clone(), self.resources.subscribe());
         let term = move |term| run_term(term, process.clone(), cluster.clone(), resources.clone());
-        self.task = Some(spawn(shards::each_term(shared.clone(), key.clone(), term)));
+        let span = tracing::error_span!("supervise", cluster = %key);
+        self.task = Some(span.in_scope(|| spawn(shards::each_term(shared.clone(), key.clone(), term))));
     }
 }
 

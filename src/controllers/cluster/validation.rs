@@ -8,9 +8,9 @@ mod servers;
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use crate::core::model::policy::patterns::Pattern;
 use jiff::Timestamp;
 use kube::ResourceExt;
-use regex::Regex;
 use secrecy::ExposeSecret;
 
 use super::{
@@ -45,10 +45,9 @@ use crate::{
     },
 };
 
-pub(crate) use self::servers::under_maintenance;
 pub(crate) use self::{
     routing::{primary_service_config, routes},
-    servers::{listed_addresses, servers},
+    servers::{listed_addresses, servers, under_maintenance},
 };
 pub(crate) use crate::controllers::model::{
     connect::{Account, Connect, Pem},
@@ -129,6 +128,14 @@ impl Invalid {
             Self::NoInstances(_) => members::CREATING,
         }
     }
+
+    /// Returns the reason and the message for the status.
+    pub(super) fn into_problem(self) -> Problem {
+        match self {
+            Self::NoInstances(problem) => problem,
+            error => Problem { category: error.category().to_owned(), message: error.to_string() },
+        }
+    }
 }
 
 /// Returns the display name of a cluster. This is `spec.clusterName` if set, else the last result of
@@ -195,12 +202,9 @@ pub(crate) fn validate(
         invalid_name: names::invalid_in(spec),
         instances_problem: members::problem(cluster),
         routing: primary_service_config(spec),
-        routes: ExternalRoutes {
-            has_proxy_status,
-            has_standby: spec.standby.is_some(),
-            hooks,
-            ..ExternalRoutes::of(cluster)
-        },
+        routes: ExternalRoutes { has_proxy_status, ..ExternalRoutes::of(cluster) },
+        hooks,
+        has_standby: spec.standby.is_some(),
         leaving: pods.iter().filter_map(|(addr, pod)| Some((addr.clone(), pod.leaving.clone()?))).collect(),
         export: export_job::settings_of(spec, pods),
         saved: export_job::exported_servers(&status),
@@ -230,7 +234,7 @@ fn instance_policy(cluster: &MysqlCluster, secrets: &Secrets) -> Result<Instance
     })
 }
 
-fn pattern(compiler: &mut Compiler, field: &'static str, given: &str, pattern: &str) -> Result<Regex, Invalid> {
+fn pattern(compiler: &mut Compiler, field: &'static str, given: &str, pattern: &str) -> Result<Pattern, Invalid> {
     compiler.compile(pattern).map_err(|error| match error {
         PatternError::Syntax => Invalid::Pattern { field, pattern: given.to_owned() },
         limit => Invalid::Limit(format!("spec.{field}: {given:?} {limit}")),
@@ -238,7 +242,7 @@ fn pattern(compiler: &mut Compiler, field: &'static str, given: &str, pattern: &
 }
 
 /// Compiles a glob that must match the whole host name. `*` matches any text and `?` matches one character.
-fn glob(compiler: &mut Compiler, field: &'static str, given: &str) -> Result<Regex, Invalid> {
+fn glob(compiler: &mut Compiler, field: &'static str, given: &str) -> Result<Pattern, Invalid> {
     let escaped = regex::escape(given).replace(r"\*", ".*").replace(r"\?", ".");
     pattern(compiler, field, given, &format!("^{escaped}$"))
 }

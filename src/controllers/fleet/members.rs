@@ -21,7 +21,7 @@ use serde_json::{
 use crate::{
     controllers::model::off::{off_value, switched_off},
     core::{
-        fleet::{Details, Listed, Seed},
+        fleet::{Listed, Seed},
         model::id::ClusterKey,
         report::reason::Reason,
     },
@@ -157,27 +157,11 @@ impl Members {
         }
     }
 
-    /// Creates or updates the `MysqlCluster` `name` from its inventory entry and the template. `existing` is the existing
-    /// object, if any. Returns `false` if nothing has changed and no request was sent.
-    ///
-    /// # Errors
-    /// [`CallError`], for example if the result fails the API server's validation.
-    pub async fn apply(
-        &mut self,
-        name: &str,
-        listed: &Listed,
-        template: &Map<String, Value>,
-        existing: Option<&Member>,
-    ) -> Result<bool, CallError> {
-        let manifest = self.manifest(name, (listed, &Details::default()), template.clone(), existing);
-        self.send(name, &manifest, existing).await
-    }
-
     /// Builds the manifest for [`Members::send`].
     pub(super) fn manifest(
         &self,
         name: &str,
-        (listed, details): (&Listed, &Details),
+        listed: &Listed,
         mut template: Map<String, Value>,
         existing: Option<&Member>,
     ) -> Manifest {
@@ -190,7 +174,7 @@ impl Members {
         });
         manifest["spec"] = spec(listed, template);
         for (index, seed) in listed.servers.iter().enumerate() {
-            if let Some(address) = details.replication_addresses.get(&seed.addr) {
+            if let Some(address) = listed.replication_addresses.get(&seed.addr) {
                 manifest["spec"]["servers"][index]["replicationAddress"] = json!(address);
             }
         }
@@ -331,6 +315,19 @@ mod tests {
         let row = [("name", "Shop"), ("host", "10.0.0.1"), ("port", port), ("promotion", "MustNot")];
         let row: BTreeMap<_, _> = row.map(|(column, value)| (column.to_owned(), value.to_owned())).into();
         Inventory::read(vec![row]).clusters["shop"].clone()
+    }
+
+    impl Members {
+        async fn apply(
+            &mut self,
+            name: &str,
+            listed: &Listed,
+            template: &Map<String, Value>,
+            existing: Option<&Member>,
+        ) -> Result<bool, CallError> {
+            let manifest = self.manifest(name, listed, template.clone(), existing);
+            self.send(name, &manifest, existing).await
+        }
     }
 
     #[tokio::test]

@@ -164,10 +164,9 @@ impl FleetController {
                 );
                 break;
             } else {
-                let details = &inventory.details.get(name).cloned().unwrap_or_default();
                 let applied = async {
-                    let template = template::render(fleet.parse_template(), name, listed, details)?;
-                    let manifest = self.members.manifest(name, (listed, details), template, member);
+                    let template = template::render(fleet.parse_template(), name, listed)?;
+                    let manifest = self.members.manifest(name, listed, template, member);
                     self.send(name, &manifest, member).await.map_err(|error| error.to_string())
                 };
                 match applied.await {

@@ -1,16 +1,14 @@
-//! Watches `MysqlFleet` objects, reads the Secrets of their inventory sources, and writes their status.
+//! Reads the spec of a `MysqlFleet` and the Secret of its inventory source, and writes its status.
 
 use std::{collections::BTreeMap, convert::Infallible, sync::OnceLock, time::Duration};
 
-use futures::stream::BoxStream;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, ResourceExt, core::DeserializeGuard, runtime::watcher::Event};
+use kube::{Api, Client, ResourceExt, core::DeserializeGuard};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Map, Value};
 
 use crate::{
-    controllers::optional_kinds::{Missing, watch},
     core::{
         fleet::{PROBLEMS_MAX, Prune, Row},
         model::id::ClusterKey,
@@ -47,9 +45,10 @@ pub(crate) type FleetObject = DeserializeGuard<MysqlFleet>;
 
 /// The source of a fleet's inventory, with the credentials to read it. `Debug` prints none of it, because it contains
 /// secrets.
-#[derive(Clone)]
+#[derive(derive_more::Debug, Clone)]
 pub enum Source {
     /// A SQL query on a MySQL database.
+    #[debug("Sql")]
     Sql {
         /// Host name or IP address.
         host: String,
@@ -67,6 +66,7 @@ pub enum Source {
         query: String,
     },
     /// An HTTP request.
+    #[debug("Http")]
     Http {
         /// Request URL.
         url: String,
@@ -78,6 +78,7 @@ pub enum Source {
         ca: Option<Vec<u8>>,
     },
     /// Rows listed in the spec (`source.seeds`).
+    #[debug("Rows")]
     Rows(Vec<Row>),
 }
 
@@ -93,12 +94,6 @@ impl Source {
             }
             Self::Rows(_) => Vec::new(),
         }
-    }
-}
-
-impl std::fmt::Debug for Source {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Source")
     }
 }
 
@@ -265,43 +260,26 @@ impl SyncResult {
     }
 }
 
-/// API access to the `MysqlFleet` objects of the watched namespaces.
+/// API access to the `MysqlFleet` objects.
 #[derive(Clone)]
 pub(crate) struct Fleets {
-    apis: Vec<Api<FleetObject>>,
     client: Client,
 }
 
-impl std::fmt::Debug for Fleets {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Fleets").field("apis", &self.apis).finish_non_exhaustive()
-    }
-}
-
 impl Fleets {
-    /// Creates the client for `namespaces`. An empty list means all namespaces.
-    pub(crate) fn new(client: &Client, namespaces: &[String]) -> Self {
-        let apis = match namespaces {
-            [] => vec![Api::all(client.clone())],
-            names => names.iter().map(|name| Api::namespaced(client.clone(), name)).collect(),
-        };
-        Self { apis, client: client.clone() }
+    pub(crate) fn new(client: &Client) -> Self {
+        Self { client: client.clone() }
     }
 
     /// Reads the fleet with this name, as the watch would deliver it.
     #[cfg(test)]
     pub(super) async fn read(&self, name: &str) -> Option<Fleet> {
-        cache::list(self.apis.first()?)
+        cache::list(&Api::<FleetObject>::all(self.client.clone()))
             .await
             .ok()?
             .into_iter()
             .filter_map(Fleet::parsed)
             .find(|it| it.object.name_any() == name)
-    }
-
-    /// Starts one endless watch for each namespace, or a single one for all namespaces.
-    pub(crate) fn watches(&self) -> Vec<BoxStream<'static, Event<FleetObject>>> {
-        self.apis.iter().map(|api| watch(api.clone(), Missing::Empty)).collect()
     }
 
     /// Checks on the API server that the fleet still exists with the same spec. A watch can be stale for a long time.
@@ -373,7 +351,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        controllers::optional_kinds::{POLL_INTERVAL, UNAVAILABLE_RETRY},
+        controllers::optional_kinds::{Missing, POLL_INTERVAL, UNAVAILABLE_RETRY, watch},
         testing::api_server::{ApiServer, Fault, Verb},
     };
 
@@ -443,8 +421,12 @@ mod tests {
             server.set_faults(move |call| (call.verb == forbidden).then_some(Fault::Refuse(403)));
             let started = tokio::time::Instant::now();
             let events: Vec<_> =
-                Fleets::new(&server.client(), &[]).watches().remove(0).take(2 * (2 + listed)).collect().await;
-            assert_eq!(events.iter().filter(|event| matches!(event, Event::InitDone)).count(), 2, "{events:?}");
+                watch(Api::<FleetObject>::all(server.client()), Missing::Empty).take(2 * (2 + listed)).collect().await;
+            assert_eq!(
+                events.iter().filter(|event| matches!(event, Ok(kube::runtime::watcher::Event::InitDone))).count(),
+                2,
+                "{events:?}"
+            );
             assert!((pause..pause * 2).contains(&started.elapsed()), "{forbidden:?}: {:?}", started.elapsed());
         }
     }
@@ -452,7 +434,7 @@ mod tests {
     #[tokio::test]
     async fn cached_fleet_is_not_current_after_a_spec_change_or_deletion() {
         let server = with_fleet();
-        let fleets = Fleets::new(&server.client(), &[]);
+        let fleets = Fleets::new(&server.client());
         let cached = fleets.read("all").await.unwrap();
         assert!(fleets.is_current(&cached).await.unwrap());
         let mut object = server.object("mysqlfleets", "here", "all").unwrap();

@@ -9,7 +9,7 @@ use crate::{
     controllers::model::off::{SWITCHES, off_value},
     core::{
         failover::hook::variables::{USER_PREFIX, variable_name},
-        fleet::{Details, Listed},
+        fleet::Listed,
     },
     v1alpha1::mysql_cluster::MYSQL_PORT,
 };
@@ -33,11 +33,10 @@ pub(super) fn render(
     mut template: Map<String, Value>,
     object: &str,
     listed: &Listed,
-    details: &Details,
 ) -> Result<Map<String, Value>, String> {
     let domain = listed.domain.as_deref().unwrap_or_default();
     let own = [("BATON_CLUSTER", object), ("BATON_CLUSTER_NAME", &listed.name), ("BATON_DOMAIN", domain)];
-    let columns = details.variables.iter().map(|(column, value)| (variable_name(column), value.as_str()));
+    let columns = listed.variables.iter().map(|(column, value)| (variable_name(column), value.as_str()));
     let values = own.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(columns).collect();
     if let Some(port) = common_port(&template, listed) {
         template.entry("port").or_insert(json!(port));
@@ -45,17 +44,17 @@ pub(super) fn render(
     for (field, value) in template.iter_mut().filter(|(field, _)| *field != "hooks") {
         fill(field, value, &values)?;
     }
-    if !details.variables.is_empty()
+    if !listed.variables.is_empty()
         && let Value::Object(variables) = template.entry("variables").or_insert(json!({}))
     {
         let taken: BTreeSet<_> = variables.keys().map(|key| variable_name(key)).collect();
-        let free = details.variables.iter().filter(|(column, _)| !taken.contains(&variable_name(column)));
+        let free = listed.variables.iter().filter(|(column, _)| !taken.contains(&variable_name(column)));
         variables.extend(free.map(|(column, value)| (column.clone(), json!(value))));
     }
-    if !details.other_domains.is_empty()
+    if !listed.other_domains.is_empty()
         && let Value::Array(domains) = template.entry("otherDomains").or_insert(json!([]))
     {
-        domains.extend(details.other_domains.iter().map(|domain| json!(domain)));
+        domains.extend(listed.other_domains.iter().map(|domain| json!(domain)));
     }
     Ok(template)
 }
@@ -189,7 +188,7 @@ mod tests {
         }
         let inventory = reader.finish();
         let (object, listed) = inventory.clusters.first_key_value().ok_or(inventory.problems.concat())?;
-        render(template, object, listed, &inventory.details.get(object).cloned().unwrap_or_default()).map(Value::Object)
+        render(template, object, listed).map(Value::Object)
     }
 
     #[test]

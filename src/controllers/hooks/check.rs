@@ -27,21 +27,23 @@ use crate::{
         model::digest,
         shared::{HookCheck, Shared},
         tasks::{Published, SharedTasks, next_round},
+        waiting,
         waiting::{
-            self, Pool, PoolSpec, PoolState,
+            Pool, PoolSpec, PoolState,
             protocol::{Attempt, Command, HOOK, Progress},
         },
     },
-    core::{
-        failover::hook::{Event, Run},
-        model::id::ClusterKey,
+    core::model::{
+        hook::{Event, Run},
+        id::ClusterKey,
     },
     k8s::{
         POST,
         conditions::cut,
         deadline::{CallError, allowance_ms, call},
+        jobs,
         jobs::{
-            self, Work,
+            Work,
             pod::{Setup, own_container},
         },
         secrets::{SecretError, fetch},
@@ -203,7 +205,7 @@ impl Checker {
         let mut pod = Pod { metadata: template.metadata.unwrap_or_default(), spec: template.spec, status: None };
         pod.metadata.name = job.metadata.name;
         match call("create the pod", Api::namespaced(self.client.clone(), namespace).create(&params, &pod)).await {
-            Err(error) if jobs::lacks_permission(&error) => Err(Finding::Doubt(format!("the dry run {error}"))),
+            Err(error) if error.is_denied_by_rbac() => Err(Finding::Doubt(format!("the dry run {error}"))),
             result => Ok(result.map(drop)?),
         }
     }

@@ -7,7 +7,7 @@ use super::{Hooks, check, lock};
 use crate::{
     controllers::{model::resources::Objects, waiting::Pool},
     core::{
-        failover::hook::HookSpec,
+        model::hook::HookSpec,
         report::{reason::Reason, status::ConditionValue},
     },
 };

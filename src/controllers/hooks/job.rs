@@ -9,16 +9,17 @@ use kube::{Api, Client};
 
 use crate::{
     core::{
-        failover::{
+        failover::recovery::Recovery,
+        model::{
             hook::{Event, Run},
-            recovery::Recovery,
+            id::ClusterKey,
         },
-        model::id::ClusterKey,
     },
     k8s::{
         deadline::{CallError, call},
+        jobs,
         jobs::{
-            self, Task, Work,
+            Task, Work,
             pod::{
                 Program, mount, optional_secret, restricted_container_context, restricted_pod_context, secret,
                 secret_volume, text as variable,

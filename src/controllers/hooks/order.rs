@@ -5,11 +5,11 @@ use std::sync::Weak;
 
 use super::{HookTask, Tasks, lock, poll::ended};
 use crate::core::{
-    failover::{
-        hook::{self, HookSpec, Run},
-        recovery::Recovery,
+    failover::{hook, recovery::Recovery},
+    model::{
+        hook::{HookSpec, Run},
+        id::Epoch,
     },
-    model::id::Epoch,
 };
 
 /// The position of a hook run among the unfinished runs of the same hook.

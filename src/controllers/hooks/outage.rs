@@ -11,10 +11,10 @@ use crate::{
     core::{
         diagnose::analysis::Code,
         failover::{
-            hook::{self, Event},
+            hook,
             recovery::{Cause, Phase, Recovery},
         },
-        model::id::Epoch,
+        model::{hook::Event, id::Epoch},
         report::status::{AnalysisView, ClusterView},
     },
     engine::ports::Clock,

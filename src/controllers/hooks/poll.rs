@@ -14,15 +14,16 @@ use crate::{
         model::desired::Desired,
         waiting,
     },
-    core::failover::{
-        hook::{self, Run},
-        recovery::Recovery,
+    core::{
+        failover::{hook, recovery::Recovery},
+        model::hook::Run,
     },
     engine::ports::Clock,
     k8s::{
         deadline::CallError,
+        jobs,
         jobs::{
-            self, Jobs, Outcome, Task, Work,
+            Jobs, Outcome, Task, Work,
             diagnostics::{Log, PodResult, exit_code, has_only_sidecars, pod_result},
             pod::{Setup, text},
         },

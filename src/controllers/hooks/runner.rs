@@ -20,9 +20,12 @@ use super::{
 };
 use crate::{
     controllers::failover::records::hooks::HookRunState,
-    core::failover::{
-        hook::{self, Run},
-        recovery::{Phase, Recovery, blocked_reason},
+    core::{
+        failover::{
+            hook,
+            recovery::{Phase, Recovery, blocked_reason},
+        },
+        model::hook::Run,
     },
     engine::ports::JournalError,
     k8s::jobs::Outcome,

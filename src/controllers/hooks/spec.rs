@@ -6,10 +6,10 @@ use baton_client::records::translate::read_event;
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::{
-    controllers::model::routes::HookSettings,
-    core::failover::hook::{
-        HookSpec,
-        variables::{built_in, variable_name},
+    controllers::model::desired::HookSettings,
+    core::{
+        failover::hook::variables::{built_in, variable_name},
+        model::hook::HookSpec,
     },
     k8s::names::invalid_in_hook,
     v1alpha1::{

@@ -10,12 +10,15 @@ use crate::{
     controllers::{failover::switchovers, model::resources::Objects},
     core::{
         failover::{
-            hook::{self, Event, HookSpec, Run},
+            hook,
             recovery::{Cause, FailedRole, Phase, Recovery, RecoveryKind, SWITCHOVER, Switchover},
             request::Request,
             switchover::{Check, Checked},
         },
-        model::id::ServerAddr,
+        model::{
+            hook::{Event, HookSpec, Run},
+            id::ServerAddr,
+        },
         report::status::AnalysisView,
     },
 };

@@ -7,13 +7,14 @@ use crate::{
     controllers::model::desired::Desired,
     core::{
         failover::{
-            hook::{
-                self, Event, Run,
-                variables::{CHANGE_ID, TEST, VariableSource},
-            },
+            hook,
+            hook::variables::{CHANGE_ID, TEST, VariableSource},
             recovery::{Phase, Recovery},
         },
-        model::id::ServerAddr,
+        model::{
+            hook::{Event, Run},
+            id::ServerAddr,
+        },
     },
     k8s::jobs,
 };
@@ -49,7 +50,7 @@ pub(super) fn variables<'a>(
     };
     let mut variables = hook::variables::variables(&about, recovery, run);
     variables.extend([(CHANGE_ID, change_id(desired, recovery)), (TEST, imagined.is_some().to_string())]);
-    variables.extend(desired.hook_settings().variables.iter().map(|(name, value)| (name.as_str(), value.clone())));
+    variables.extend(desired.hooks.variables.iter().map(|(name, value)| (name.as_str(), value.clone())));
     variables
 }
 

@@ -29,12 +29,12 @@ pub(super) struct Listed {
 
 /// Keeps `listed` up to date.
 pub(super) async fn watch(client: Option<Client>, listed: &watch::Sender<Listed>) -> Infallible {
-    let mut nodes = Watches::<Node>::new(client.into_iter().map(Api::all).collect());
+    let mut nodes = Watches::<Node>::new(client.map(Api::all));
     loop {
-        nodes.changed("Node").await;
-        if nodes.complete_with(&nodes) {
-            listed.send_modify(|listed| listed.all = Arc::new(nodes.objects().cloned().collect()));
-        }
+        nodes.changed().await;
+        listed.send_modify(|listed| {
+            listed.all = Arc::new(nodes.objects().into_iter().map(Arc::unwrap_or_clone).collect())
+        });
     }
 }
 

@@ -1,15 +1,14 @@
 //! Watches which nodes run the operator's own pods. A failover needs an operator pod that survives the loss of the
 //! primary's node.
 
-use std::{collections::BTreeSet, convert::Infallible, future::pending, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, future::pending, sync::Arc, time::Duration};
 
-use futures::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, runtime::watcher};
 use tokio::{sync::watch, time::sleep};
 
 use super::nodes::Listed;
-use crate::k8s::{cache, deadline::call, mirror::Mirror};
+use crate::k8s::{cache, deadline::call, watches::Watches};
 
 /// The labels that select the pods of the chart's Deployment.
 const SELECTOR_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io/instance"];
@@ -22,13 +21,10 @@ pub(super) async fn watch(api: Option<Api<Pod>>, own: &str, listed: &watch::Send
     if let Some(api) = api
         && let Some(selector) = selector(&api, own).await
     {
-        let (mut events, mut pods) =
-            (cache::watch(api, watcher::Config::default().labels(&selector)), Mirror::default());
-        // A failed watch restarts by itself.
-        while let Some(event) = events.next().await {
-            if event.is_ok_and(|event| pods.apply(event)) && pods.complete() {
-                listed.send_modify(|listed| listed.operators = nodes_of(pods.objects()));
-            }
+        let mut pods = Watches::with([api], |api| cache::watch(api, watcher::Config::default().labels(&selector)));
+        loop {
+            pods.changed().await;
+            listed.send_modify(|listed| listed.operators = nodes_of(pods.objects().iter().map(Arc::as_ref)));
         }
     }
     pending().await

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use secrecy::{ExposeSecret, SecretString};
-
 use crate::{
     core::{
         diagnose::discovery::SERVERS_MAX,
@@ -14,34 +12,17 @@ use crate::{
         },
         report::redact::{redact, unlike_user},
     },
-    mysql::options::{self, Learned, Networks, Options, Queries, Tls, TlsMode},
+    mysql::options::{Learned, Networks, Options, Queries, Tls, TlsMode},
     v1alpha1::{MysqlCluster, mysql_cluster as wire},
 };
 
 /// Timeout for connecting to a MySQL server, in milliseconds.
 const CONNECT_MS: u64 = 1000;
 
-/// A MySQL account.
-#[derive(Debug, Clone)]
-pub struct Account {
-    /// User name.
-    pub user: String,
-    /// Password. Redacted in `Debug` output.
-    pub password: SecretString,
-}
-
-/// PEM-encoded certificates or private key.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Pem(pub Vec<u8>);
-
-impl std::fmt::Debug for Pem {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Pem({} bytes)", self.0.len())
-    }
-}
+pub use crate::mysql::options::{Account, Pem};
 
 /// The state that all sessions of one cluster share.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct SessionState {
     /// The servers that have had TLS.
     pub(crate) had_tls: Learned<BTreeSet<ServerAddr>>,
@@ -68,7 +49,7 @@ impl SessionState {
 }
 
 /// Connection settings for the servers of a cluster.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Connect {
     /// The account with which Baton logs in.
     pub account: Account,
@@ -109,8 +90,7 @@ impl Connect {
     /// Returns the address and the login with which another pod connects to `server`.
     pub(crate) fn login(&self, server: &ServerAddr) -> CloneRequest {
         let verifies = matches!(self.tls_mode, wire::TlsMode::VerifyCA | wire::TlsMode::VerifyIdentity);
-        let (user, password) =
-            (self.account.user.as_str(), secrecy::ExposeSecret::expose_secret(&self.account.password));
+        let (user, password) = self.account.credentials();
         CloneRequest {
             donor: server.to_string(),
             user: user.to_owned(),
@@ -127,26 +107,19 @@ impl Connect {
     /// Returns `text` with the passwords of these accounts redacted.
     pub(crate) fn redact(&self, text: &str) -> String {
         let accounts = [&self.account].into_iter().chain(&self.account_before).chain(&self.replication);
-        redact(
-            text,
-            accounts.map(|account| (account.user.as_str(), account.password.expose_secret())).filter_map(unlike_user),
-        )
+        redact(text, accounts.map(Account::credentials).filter_map(unlike_user))
     }
 }
 
 /// Converts the connection settings of the spec into MySQL session options.
 pub(crate) fn session_options(connect: &Connect) -> Options {
-    let mut tls = Tls::new(
-        tls_mode(connect.tls_mode),
-        connect.ca.as_ref().map(pem),
-        connect.client.as_ref().map(|(certificate, key)| (pem(certificate), pem(key))),
-        connect.tls_names.clone(),
-    );
+    let mut tls =
+        Tls::new(tls_mode(connect.tls_mode), connect.ca.clone(), connect.client.clone(), connect.tls_names.clone());
     tls.had_tls = connect.learned.had_tls.clone();
     Options {
-        operator: account(&connect.account),
-        operator_before: connect.account_before.as_ref().map(account),
-        replication: connect.replication.as_ref().map(account),
+        operator: connect.account.clone(),
+        operator_before: connect.account_before.clone(),
+        replication: connect.replication.clone(),
         tls,
         networks: Networks {
             allowed: connect.networks.clone(),
@@ -160,14 +133,6 @@ pub(crate) fn session_options(connect: &Connect) -> Options {
         connect_ms: CONNECT_MS,
         check_factor: connect.check_factor,
     }
-}
-
-fn account(source: &Account) -> options::Account {
-    options::Account { user: source.user.clone(), password: source.password.clone() }
-}
-
-fn pem(source: &Pem) -> options::Pem {
-    options::Pem(source.0.clone())
 }
 
 fn tls_mode(mode: wire::TlsMode) -> TlsMode {

@@ -9,7 +9,7 @@ use super::{
     Problem,
     connect::Connect,
     exports::ExportSettings,
-    routes::{ExternalRoutes, HookSettings, ServiceConfig},
+    routes::{ExternalRoutes, ServiceConfig},
 };
 use crate::{
     core::{
@@ -24,8 +24,9 @@ use crate::{
     v1alpha1::{MysqlRegistrationSpec, mysql_cluster as wire},
 };
 
-/// Desired state of one cluster: everything that the engine needs from its `MysqlCluster`.
-#[derive(Debug, Clone)]
+/// Desired state of one cluster: everything that the engine needs from its `MysqlCluster`. The engine gets a
+/// new one whenever a field differs.
+#[derive(Debug, Clone, PartialEq)]
 pub struct Desired {
     /// Namespace and name of the object.
     pub key: ClusterKey,
@@ -43,6 +44,10 @@ pub struct Desired {
     pub routing: Option<ServiceConfig>,
     /// All other routes: DNS, proxies, Consul keys and the replica Service.
     pub routes: ExternalRoutes,
+    /// `spec.hooks` and `spec.variables`.
+    pub hooks: HookSettings,
+    /// Whether the spec has `standby`.
+    pub has_standby: bool,
     /// Servers whose pods are being deleted, with the UID of each pod.
     pub leaving: BTreeMap<ServerAddr, String>,
     /// Settings for exporting errant transactions.
@@ -73,12 +78,15 @@ pub struct Desired {
     pub instances_problem: Option<Problem>,
 }
 
-impl Desired {
-    pub(crate) fn hook_settings(&self) -> &HookSettings {
-        &self.routes.hooks
-    }
+/// `spec.hooks`, and `spec.variables` by the names that hooks see.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct HookSettings {
+    pub(crate) list: Vec<wire::Hook>,
+    pub(crate) variables: BTreeMap<String, String>,
+}
 
+impl Desired {
     pub(crate) fn hook(&self, name: &str) -> Option<&wire::Hook> {
-        self.hook_settings().list.iter().find(|hook| hook.name == name)
+        self.hooks.list.iter().find(|hook| hook.name == name)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Problem, desired::Desired, off::Off};
+use super::{Problem, desired::Desired};
 use crate::{
     core::report::reason::Reason,
     v1alpha1::{MysqlFailover, MysqlOperation, MysqlRegistrationSpec, MysqlSwitchover, mysql_registration::AuditEntry},
@@ -68,12 +68,7 @@ pub struct Refusal {
     pub cluster_name: String,
     /// Reason for the rejection.
     pub problem: Problem,
-    /// Whether the previous desired state must be dropped too. True if another `MysqlCluster` owns the cluster name, a
-    /// server or a route.
-    pub stop: bool,
     /// Audit entries from the cluster's `MysqlRegistration`. The audit trail includes them even while the cluster is
     /// rejected.
     pub changes: Vec<AuditEntry>,
-    /// The actions that the rejected version turns off. `None` if that is unknown.
-    pub off: Option<Off>,
 }

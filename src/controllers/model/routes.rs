@@ -101,25 +101,11 @@ pub struct ExternalRoutes {
     pub proxy: Option<ProxyRoute>,
     /// Whether the status has the condition of that proxy, whose objects may therefore exist.
     pub has_proxy_status: bool,
-    /// Whether the spec has `standby`, which the released `Desired` has no field for.
-    pub has_standby: bool,
     /// Further DNS names of the primary.
     pub other_dns: Vec<DnsRoute>,
     /// The last result of `queries.domain`, if a DNS route may depend on it.
     pub queried_domain: Option<String>,
-    /// The hooks, which the released `Desired` has no field for. Read them with `Desired::hook_settings`.
-    pub hooks: HookSettings,
 }
-
-/// `spec.hooks`, and `spec.variables` by the names that hooks see.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct HookSettings {
-    pub(crate) list: Vec<crate::v1alpha1::mysql_cluster::Hook>,
-    pub(crate) variables: std::collections::BTreeMap<String, String>,
-}
-
-// A hook has no floating-point field.
-impl Eq for HookSettings {}
 
 /// Baton's own proxy in front of the primary.
 #[derive(Debug, Clone, PartialEq)]

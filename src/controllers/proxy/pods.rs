@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures::StreamExt;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::{
     Api, ResourceExt,
-    runtime::{
-        WatchStreamExt,
-        watcher::{Config, Event, watcher},
-    },
+    runtime::{WatchStreamExt, watcher::Config},
 };
 use tokio::sync::watch;
 
@@ -20,6 +17,7 @@ use crate::{
         tasks::send_if_changed,
     },
     core::model::id::ServerAddr,
+    k8s::watches::{Watches, events},
     v1alpha1::mysql_cluster::MYSQL_PORT,
 };
 
@@ -59,24 +57,18 @@ pub(super) async fn follow(context: RouteContext, published: watch::Sender<Pods>
     let api: Api<Pod> = Api::namespaced(context.shared.client.clone(), &context.key.namespace);
     let labels = proxy_labels(&context.key.name).into_iter().map(|(name, value)| format!("{name}={value}"));
     let config = Config::default().labels(&Vec::from_iter(labels).join(",")).page_size(10);
-    let (mut events, mut pods, mut is_listed) =
-        (watcher(api, config).default_backoff().boxed(), BTreeMap::new(), false);
-    while let Some(event) = events.next().await {
-        match event {
-            Ok(Event::Init) => (pods, is_listed) = (BTreeMap::new(), false),
-            Ok(Event::InitDone) => is_listed = true,
-            Ok(Event::InitApply(pod) | Event::Apply(pod)) => {
-                let has_ended = pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Failed"));
-                pods.remove(&pod.name_any());
-                pods.extend((!has_ended && pods.len() < PODS_MAX).then(|| (pod.name_any(), describe(&pod))));
-            }
-            Ok(Event::Delete(pod)) => drop(pods.remove(&pod.name_any())),
-            Err(error) => {
-                tracing::debug!(cluster = %context.key, %error, "failed to watch the pods of the proxy; retrying")
-            }
-        }
-        if is_listed {
-            send_if_changed(&published, Some(pods.clone()));
-        }
+    let mut watches = Watches::with([api], |api| events(api, config.clone()).modify(trim).boxed());
+    loop {
+        watches.changed().await;
+        let has_ended = |pod: &Pod| pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Failed"));
+        let pods = watches.objects().into_iter().filter(|pod| !has_ended(pod)).take(PODS_MAX);
+        let pods = pods.map(|pod| (pod.name_any(), describe(&pod)));
+        send_if_changed(&published, watches.is_complete().then(|| pods.collect()));
     }
+}
+
+/// Drops the large fields that [`describe`] does not read.
+fn trim(pod: &mut Pod) {
+    (pod.metadata.labels, pod.metadata.annotations, pod.metadata.managed_fields) = (None, None, None);
+    pod.spec = pod.spec.take().map(|PodSpec { node_name, .. }| PodSpec { node_name, ..PodSpec::default() });
 }

@@ -11,16 +11,18 @@ use crate::{
     controllers::model::{exports::Target, pods::PodServer, repository::IDENTITY},
     core::{
         instances::protocol,
-        model::id::{ClusterKey, ServerAddr},
-        report::status::Quarantined,
+        model::{
+            id::{ClusterKey, ServerAddr},
+            quarantine::Quarantined,
+        },
     },
     k8s::jobs::{
         Task, Work,
         pod::{Program, optional_secret, secret, secret_volume, text},
     },
     v1alpha1::{
-        MysqlClusterStatus,
-        mysql_cluster::{self, ExportState, MysqlClusterSpec, S3Export, instances::names::LABEL_INSTANCE},
+        MysqlClusterStatus, mysql_cluster,
+        mysql_cluster::{ExportState, MysqlClusterSpec, S3Export, instances::names::LABEL_INSTANCE},
     },
 };
 
@@ -254,7 +256,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::core::report::status::Acknowledged;
+    use crate::core::model::quarantine::Acknowledged;
 
     fn one(server: &str, record: Option<&str>, last: u64) -> Quarantined {
         Quarantined {

@@ -17,9 +17,11 @@ use crate::{
         shared::Shared,
     },
     core::{
-        instances::protocol::{self, ExportState},
-        model::id::{ClusterKey, ServerAddr},
-        report::status::Quarantined,
+        instances::{protocol, protocol::ExportState},
+        model::{
+            id::{ClusterKey, ServerAddr},
+            quarantine::Quarantined,
+        },
     },
     k8s::jobs::{Jobs, Outcome},
 };

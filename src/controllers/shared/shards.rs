@@ -7,10 +7,14 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use futures::{
+    StreamExt,
+    stream::{BoxStream, select_all},
+};
 use tokio::sync::watch;
 
 use crate::{
-    controllers::shared::Shared,
+    controllers::{shared::Shared, tasks::changes},
     core::{
         model::{id::ClusterKey, time::Mono},
         shards::shard_of,
@@ -56,6 +60,12 @@ impl Shards {
 
     pub(crate) fn term(&self, cluster: &ClusterKey) -> watch::Receiver<Term> {
         self.terms.get(&self.of(cluster)).map_or_else(|| watch::channel(None).1, watch::Sender::subscribe)
+    }
+
+    /// Yields each shard in which a term starts or ends.
+    pub(crate) fn term_changes(&self) -> BoxStream<'static, u16> {
+        let changes = self.terms.iter().map(|(&shard, term)| changes(term.subscribe()).map(move |_| shard));
+        select_all(changes).boxed()
     }
 
     /// Returns the time until which this operator replica is the leader of the cluster's shard.

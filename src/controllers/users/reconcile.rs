@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::{RECHECK, primary::Primary, problem::Problem, secret, stored::Stored};
 use crate::{
-    controllers::{model::Known, shared::Shared},
+    controllers::{control_loop::Reconciler, model::Known, shared::Shared},
     core::model::id::ClusterKey,
     k8s::deadline::{CallError, call},
     v1alpha1::{MysqlCluster, mysql_user::Origin},
@@ -71,7 +71,7 @@ pub(super) trait Managed:
     }
 }
 
-/// State that the reconciliations of one watch share.
+/// State that the reconciliations of one kind share.
 pub(super) struct Context<K: Managed> {
     pub(super) shared: Shared,
     pub(super) known: watch::Receiver<Known>,
@@ -144,19 +144,23 @@ impl<K: Managed> Context<K> {
     }
 }
 
-/// Reconciles one object, and returns when to do so again.
-pub(super) async fn reconcile<K: Managed>(cached: Arc<DeserializeGuard<K>>, context: Arc<Context<K>>) -> Action {
-    let (namespace, name) = (cached.namespace().unwrap_or_default(), cached.name_any());
-    let cluster = |object: &K| ClusterKey { namespace: namespace.clone(), name: object.cluster_name().to_owned() };
-    if cached.0.as_ref().is_ok_and(|object| !context.shared.serves(&cluster(object))) {
-        return Action::await_change();
-    }
-    match Box::pin(reconcile_stored(&namespace, &name, &context)).await {
-        Ok(action) => action,
-        Err(error) if error.is_conflict() || error.is_not_found() => Action::requeue(RETRY),
-        Err(error) => {
-            tracing::warn!(kind = %K::kind(&()), namespace, name, %error, "failed to reconcile a user or database; retrying");
-            Action::requeue(RECHECK)
+impl<K: Managed> Reconciler for Context<K> {
+    type Object = DeserializeGuard<K>;
+    type State = ();
+
+    async fn reconcile(&self, cached: Arc<DeserializeGuard<K>>, _: &mut Option<()>) -> Action {
+        let (namespace, name) = (cached.namespace().unwrap_or_default(), cached.name_any());
+        let cluster = |object: &K| ClusterKey { namespace: namespace.clone(), name: object.cluster_name().to_owned() };
+        if cached.0.as_ref().is_ok_and(|object| !self.shared.serves(&cluster(object))) {
+            return Action::await_change();
+        }
+        match Box::pin(reconcile_stored(&namespace, &name, self)).await {
+            Ok(action) => action,
+            Err(error) if error.is_conflict() || error.is_not_found() => Action::requeue(RETRY),
+            Err(error) => {
+                tracing::warn!(%error, "failed to reconcile a user or database; retrying");
+                Action::requeue(RECHECK)
+            }
         }
     }
 }

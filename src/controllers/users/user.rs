@@ -109,7 +109,7 @@ impl Managed for MysqlUser {
         let credentials = secret::ensure(&stored.client, &user, &endpoint).await?;
         let password = &credentials.password;
         let matches = if let Some(found) = &found { has_password(&account, found, password).await? } else { true };
-        let keep_s = keep_old_password_s(&user, credentials.generated && primary.cluster.routes.has_standby, matches);
+        let keep_s = keep_old_password_s(&user, credentials.generated && primary.cluster.has_standby, matches);
         let keep_old_s = if account::has_dual_passwords(primary.version()) { keep_s } else { 0 };
         let wanted = Wanted { account: &account, spec: &user.spec, password, grants: &grants, keep_old_s };
         let mut statements = match &found {
@@ -196,7 +196,7 @@ fn notes(primary: &Primary, credentials: &Credentials, cannot_keep_old: bool, is
             "; the Secret has no host and uri, because the MysqlCluster has neither routing.primaryService nor domain",
         ),
         (
-            credentials.generated && primary.cluster.routes.has_standby,
+            credentials.generated && primary.cluster.has_standby,
             "; warning: each side of spec.standby generates another password, and after a promotion the other \
              side's works only until a rotation or spec.keepOldPassword ends it; give both sides the same Secret of \
              your own",

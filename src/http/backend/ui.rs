@@ -138,11 +138,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::{
         controllers::{
-            cluster::{
-                change::Refusal,
-                mysql_cluster::{Controller, Scope},
-                status::Problem,
-            },
+            cluster::{ClusterController, change::Refusal, status::Problem},
             model::resources::ClusterResources,
             shared::registry::ClusterRegistry,
         },
@@ -168,7 +164,7 @@ pub(crate) mod tests {
         let lease = Settings { namespace, name, identity, timing: Timing::FAST };
         let (_, leader) = Elector::new(server.client(), lease, Arc::new(clock.clone()));
         let (sender, _) = mpsc::channel(1);
-        let controller = Controller::new(&server.client(), Scope::All, sender);
+        let controller = ClusterController::new(&server.client(), &[], sender);
         let (known, mut synced) = (controller.clusters(), controller.synced());
         tokio::spawn(controller.run(CancellationToken::new()));
         timeout(Duration::from_secs(5), synced.wait_for(|synced| *synced)).await.unwrap().unwrap();
@@ -213,7 +209,7 @@ pub(crate) mod tests {
         let problem = Problem { category: "InvalidSpec".to_owned(), message: String::new() };
         let (cluster_name, changes) =
             (key.name.clone(), vec![AuditEntry::new(Timestamp::now(), "pause", None, "ann", "")]);
-        let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: false, changes, off: None });
+        let refusal = Some(Refusal { generation: None, cluster_name, problem, changes });
         backend.registry.refuse(&key, Some(ClusterResources { refusal, ..ClusterResources::default() }));
         assert_eq!(Source::all(&backend).await[0].registered.changes.len(), 1, "the web page shows the audit entry");
         let request = Request::get("/api/audit").body(Body::empty()).unwrap();

@@ -3,7 +3,7 @@
 //! The watch is only a hint. The election reads the Lease itself before it acts, so a late, stale or forbidden watch
 //! only costs time.
 
-use std::{fmt, pin::Pin, time::Duration};
+use std::{pin::Pin, time::Duration};
 
 use futures::{Stream, StreamExt, future};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -22,14 +22,10 @@ use super::{Settings, pod, wire};
 const WATCH_S: u32 = 60;
 
 /// The watch on one Lease.
+#[derive(derive_more::Debug)]
 pub(super) struct Releases {
+    #[debug(skip)]
     stream: Pin<Box<dyn Stream<Item = ()> + Send>>,
-}
-
-impl fmt::Debug for Releases {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Releases")
-    }
 }
 
 impl Releases {

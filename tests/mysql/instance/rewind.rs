@@ -4,12 +4,12 @@
 use std::{fs, time::Duration};
 
 use baton::{
+    backup::export::Manifest,
     core::instances::{
         cause::Cause,
         protocol::{BOOTSTRAP, Phase, REPAIR, REWIND, Repair, Report},
         rewind::{Marked, Replacement, Request, Verdict},
     },
-    jobs::export::Manifest,
     mysql::binlog::transactions::{FileReader, Piece},
     on_series,
     testing::{

@@ -4,7 +4,7 @@ use std::{process::Command, time::Duration};
 
 use baton::{
     api,
-    jobs::export::{ExportRequest, Manifest, save},
+    backup::export::{ExportRequest, Manifest, save},
     mysql::{
         binlog,
         options::{Account, Tls, TlsMode},

@@ -8,8 +8,8 @@ use baton::{
     controllers::failover::garbage_collection::acknowledge,
     controllers::{
         cluster::{
-            change::{Change, ClusterChange},
-            mysql_cluster::{Controller, Scope},
+            ClusterController,
+            change::{Change, ClusterChange, InForce},
             status::{Problem, StatusInput},
             status_writer::StatusWriter,
         },
@@ -225,18 +225,21 @@ async fn the_controller_follows_objects_pods_and_secrets() {
     let test_namespace = TestNamespace::new("controller").await;
     let (sender, mut changes) = mpsc::channel(16);
     let stop = CancellationToken::new();
-    let scope = Scope::Namespaces(vec![test_namespace.key.namespace.clone()]);
-    let controller = Controller::new(&test_namespace.client, scope, sender);
-    tokio::spawn(controller.clone().run(stop.clone()));
+    let scope = &[test_namespace.key.namespace.clone()];
+    let controller = ClusterController::new(&test_namespace.client, scope, sender);
+    tokio::spawn(controller.run(stop.clone()));
     test_namespace.cluster(&json!({ "podSelector": { "matchLabels": { "app": "shop" } } })).await;
     let refused = next(&mut changes).await;
-    assert!(matches!(&refused, Change::Invalid(refusal) if refusal.problem.category == "SecretMissing"), "{refused:?}");
+    assert!(
+        matches!(&refused, Change::Spec(InForce { refusal: Some(refusal), .. }) if refusal.problem.category == "SecretMissing"),
+        "{refused:?}"
+    );
     let secret: Secret = serde_json::from_value(json!({
         "metadata": { "name": "s" }, "stringData": { "username": "baton", "password": "p" },
     }))
     .unwrap();
     test_namespace.api::<Secret>().create(&PostParams::default(), &secret).await.unwrap();
-    let Change::Desired(desired) = next(&mut changes).await else {
+    let Change::Spec(InForce { desired: Some(desired), refusal: None }) = next(&mut changes).await else {
         panic!("expected a desired state after the Secret was created")
     };
     assert!(desired.policy.servers.is_empty());
@@ -244,13 +247,13 @@ async fn the_controller_follows_objects_pods_and_secrets() {
     pods.create(&PostParams::default(), &pod("a")).await.unwrap();
     let status = json!({ "status": { "podIP": "10.0.0.1", "podIPs": [{ "ip": "10.0.0.1" }], "phase": "Running" } });
     pods.patch_status("a", &PatchParams::default(), &Patch::Merge(status)).await.unwrap();
-    let Change::Desired(desired) = next(&mut changes).await else {
+    let Change::Spec(InForce { desired: Some(desired), refusal: None }) = next(&mut changes).await else {
         panic!("expected a desired state after the pod was created")
     };
     assert_eq!(desired.policy.servers.keys().collect::<Vec<_>>(), [&addr("10.0.0.1:3306")]);
     pods.delete("a", &DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() }).await.unwrap();
     loop {
-        let Change::Desired(desired) = next(&mut changes).await else {
+        let Change::Spec(InForce { desired: Some(desired), refusal: None }) = next(&mut changes).await else {
             panic!("expected a desired state after the pod was deleted")
         };
         match desired.policy.servers.is_empty() {

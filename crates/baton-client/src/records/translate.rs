@@ -18,7 +18,6 @@ use baton_api::v1alpha1::{
 use baton_core::{
     failover::{
         guided::Consent,
-        hook::{Event, Run},
         recovery::{
             CandidateRecord, Cause, Evidence, FailedRole, JobRecord, Loss, Outcome, Phase, Recovery, RecoveryKind,
             StepRecord, Switchover, Timings, Verdict,
@@ -26,6 +25,7 @@ use baton_core::{
     },
     model::{
         gtid::{GtidError, GtidSet},
+        hook::{Event, Run},
         id::{AddrError, Epoch, ServerAddr},
     },
 };

@@ -6,10 +6,8 @@ use baton_api::v1alpha1::{
 };
 use baton_core::{
     diagnose::analysis::code::{Act, Code},
-    report::{
-        reason::{Effect, Reason},
-        status::Role,
-    },
+    model::topology::Role,
+    report::reason::{Effect, Reason},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

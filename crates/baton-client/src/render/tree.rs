@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use baton_api::v1alpha1::{MysqlClusterStatus, mysql_cluster::ServerStatus};
-use baton_core::report::status::Role;
+use baton_core::model::topology::Role;
 
 use super::cluster;
 

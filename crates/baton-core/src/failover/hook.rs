@@ -8,9 +8,7 @@ pub mod text;
 pub mod variables;
 
 use super::recovery::{Cause, FailedRole, Phase, Recovery};
-pub use crate::model::hook::Event; // MOVED
-pub use crate::model::hook::HookSpec; // MOVED
-pub use crate::model::hook::Run; // MOVED
+use crate::model::hook::{Event, HookSpec, Run};
 
 /// Header sent with HTTP requests whose target a user configured, such as HTTP hooks. Baton's own API trusts requests
 /// from the local host, so it rejects any request with this header. Otherwise a user who may edit a `MysqlCluster`

@@ -6,9 +6,6 @@
 use std::collections::BTreeSet;
 
 use super::{readiness::Readiness, reason::Reason};
-pub use crate::model::quarantine::Acknowledged; // MOVED
-pub use crate::model::quarantine::Quarantined; // MOVED
-pub use crate::model::topology::Role; // MOVED
 use crate::model::{
     id::{Epoch, ServerAddr},
     policy::PromotionRule,

@@ -1,8 +1,8 @@
 //! Plans the engine's actions in a cluster that must not be writable.
 
-pub use crate::model::standby::Mode; // MOVED
 use crate::{
     failover::{candidate, reopen},
+    model::standby::Mode,
     model::{
         action::{Action, PlannedAction},
         durability::source_side_on,

@@ -65,7 +65,7 @@ impl Inventory {
 
     /// Returns the result of the last test login with `account` on a server.
     pub(super) fn trial(&self, addr: &ServerAddr, account: &Account) -> Option<&LoginTest> {
-        self.checks.get(addr)?.trials.iter().find(|trial| trial.account.is(account))
+        self.checks.get(addr)?.trials.iter().find(|trial| trial.account == *account)
     }
 
     /// Returns whether a test login with the replication account `account` succeeded on any server.

@@ -264,7 +264,7 @@ impl Surveyor {
         from_secret: bool,
     ) -> Option<(LoginTest, Instant, Duration)> {
         let same = |(trial, ..): &&(LoginTest, Instant, Duration)| {
-            trial.from_secret == from_secret && trial.account.is(&account)
+            trial.from_secret == from_secret && trial.account == account
         };
         let before = self.retries.iter().find(same).cloned();
         if before.as_ref().is_some_and(|(_, at, _)| Instant::now() < *at) {

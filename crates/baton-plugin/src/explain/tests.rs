@@ -1,6 +1,6 @@
 //! Tests the output of `kubectl baton explain` for each cluster state.
 
-use baton_core::report::readiness::Readiness;
+use baton_core::report::reason::Effect;
 use serde_json::{Value, json};
 
 use super::*;
@@ -111,16 +111,8 @@ fn verdict_agrees_with_the_engine_for_every_readiness_reason() {
     let reasons = documented_reasons();
     assert!(reasons.len() >= 16, "{reasons:?}");
     for reason in reasons {
-        let engine = Readiness {
-            ready: false,
-            reason,
-            message: String::new(),
-            lost: None,
-            would_promote: None,
-            candidates: Vec::new(),
-        };
         for failure in [None, Some("DeadPrimary"), Some("StalledPrimary")] {
-            let starts = engine.begins() && !(engine.waits() && failure == Some("StalledPrimary"));
+            let starts = Effect::of_stored(reason).starts_failover(failure == Some("StalledPrimary"));
             let limited = reason == "Blocked" && failure.is_none();
             let object = with_readiness("False", reason, "details", failure);
             assert_eq!(

@@ -1,8 +1,8 @@
 //! Tests the predictions that `kubectl baton simulate kill` prints.
 
 use baton_core::{
-    failover::hook::{Event, HookSpec},
     model::{
+        hook::{Event, HookSpec},
         id::Epoch,
         policy::{Mode, Policy},
     },

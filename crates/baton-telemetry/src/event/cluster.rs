@@ -88,7 +88,7 @@ impl Event for ClusterViewChanged<'_> {
         let readiness = &view.readiness;
         let logged = before.is_some_and(|old| has_dead_primary(old) && old.readiness.reason == readiness.reason);
         if has_dead_primary(view) && view.recovering.is_none() && !readiness.begins() && !logged {
-            let (reason, detail) = (readiness.reason, &readiness.message);
+            let (reason, detail) = (readiness.reason.name(), &readiness.message);
             tracing::warn!(%cluster, epoch, primary, reason, detail, "the primary is dead and cannot be failed over");
         }
         let (reason, message) = (view.ready.reason, &view.ready.message);
@@ -169,7 +169,7 @@ mod tests {
             held_back: None,
             readiness: Readiness {
                 ready: false,
-                reason: "NoCandidate",
+                reason: baton_core::report::reason::Reason::NoCandidate,
                 message: String::new(),
                 would_promote: None,
                 lost: None,

@@ -1,6 +1,6 @@
 //! Telemetry event for finished hook runs.
 
-use baton_core::{failover::hook::Run, model::id::ClusterKey};
+use baton_core::model::{hook::Run, id::ClusterKey};
 
 use crate::{
     event::{Event, EventType, KubernetesEvent},

@@ -1,8 +1,9 @@
 //! Telemetry event for servers with errant transactions that enter quarantine, are reevaluated, or leave quarantine.
 
-use baton_core::{
-    model::{gtid::GtidSet, id::ClusterKey},
-    report::status::{Acknowledged, Quarantined},
+use baton_core::model::{
+    gtid::GtidSet,
+    id::ClusterKey,
+    quarantine::{Acknowledged, Quarantined},
 };
 
 use crate::{

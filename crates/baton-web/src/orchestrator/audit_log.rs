@@ -223,7 +223,7 @@ fn of_operation(found: &MysqlOperation) -> Entry {
 /// Builds the audit entry for a recorded change. `target` names the scope, such as a cluster, if the change does not
 /// apply to a single server.
 pub(crate) fn of_change(target: &str, found: &AuditEntry) -> Entry {
-    let AuditEntry { at, what, server, pod, by, said: detail } = found;
+    let AuditEntry { at, what, server, pod, by, details: detail } = found;
     let parts = [server.is_none().then_some(target), Some(detail.as_str()).filter(|detail| !detail.is_empty())];
     let audit = Audit {
         audit_id: registrations::number(&(target, at.0.as_second(), what, server, detail, legacy_attribution(by))),

@@ -11,10 +11,9 @@ use baton_core::{
     maintain::relocation::obstacle,
     model::{
         id::ServerAddr,
-        policy::patterns::{Compiler, PatternError},
+        policy::patterns::{Compiler, Pattern, PatternError},
     },
 };
-use regex::Regex;
 
 use super::{
     ApiResult, Backend, Parameters,
@@ -155,7 +154,7 @@ async fn replicas_below(
 
 /// Compiles the `pattern` parameter, which selects replicas by `host:port`. Returns `None` if there is no pattern,
 /// which selects all replicas.
-fn pattern(params: &Parameters) -> Result<Option<Regex>, String> {
+fn pattern(params: &Parameters) -> Result<Option<Pattern>, String> {
     let Some(text) = params.get("pattern").filter(|text| !text.is_empty()) else { return Ok(None) };
     Compiler::default().compile(text).map(Some).map_err(|error| match error {
         PatternError::Syntax => format!("{text:?} is not a valid regular expression"),

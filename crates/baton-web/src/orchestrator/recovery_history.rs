@@ -232,7 +232,7 @@ async fn blocked(State(backend): State<Backend>, hint: Option<String>) -> ApiRes
 /// Returns the primary's failure if the cooldown of an earlier failover blocks its failover.
 fn blocked_failover(cluster: &Cluster) -> Option<Blocked> {
     let ClusterState { policy, history, view, .. } = &*cluster.picture;
-    let view = view.as_ref().filter(|view| Reason::Blocked.is(view.readiness.reason))?;
+    let view = view.as_ref().filter(|view| view.readiness.reason == Reason::Blocked)?;
     let failure = view.held_back.as_ref()?;
     let newest = cooldown::blocking(&history.past, policy.failover.block_ms).min_by_key(|past| past.age_ms)?;
     Some(Blocked::new(cluster, &failure.server, &failure.code, &newest.name))

@@ -1,12 +1,10 @@
 //! The table of operations on a single server, from which the server's menu and the dialogs are built.
 
 use baton_api::v1alpha1::mysql_operation::OperationAction as Action;
-use baton_core::{
-    model::{
-        observation::{Channel, Receiver},
-        snapshot::ServerState,
-    },
-    report::status::Role,
+use baton_core::model::{
+    observation::{Channel, Receiver},
+    snapshot::ServerState,
+    topology::Role,
 };
 use serde::{Deserialize, Deserializer, de::Error};
 

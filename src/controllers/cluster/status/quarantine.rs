@@ -4,8 +4,12 @@ use super::{Exported, Progress, StatusInput};
 use crate::{
     controllers::failover::records::rebuild::must_keep_entry,
     core::{
-        model::{gtid::GtidSet, id::ServerAddr},
-        report::status::{Acknowledged, ClusterView, Quarantined},
+        model::{
+            gtid::GtidSet,
+            id::ServerAddr,
+            quarantine::{Acknowledged, Quarantined},
+        },
+        report::status::ClusterView,
     },
     v1alpha1::mysql_cluster::{AcknowledgedStatus, ExportState, ExportStatus, ExtraStatus, QuarantineStatus},
 };

@@ -4,11 +4,8 @@ use super::*;
 use crate::{
     controllers::model::probed_servers,
     core::{
-        model::{id::ServerAddr, policy::PromotionRule},
-        report::{
-            readiness::Readiness,
-            status::{AnalysisView, Role},
-        },
+        model::{id::ServerAddr, policy::PromotionRule, topology::Role},
+        report::{readiness::Readiness, status::AnalysisView},
     },
 };
 
@@ -64,7 +61,7 @@ pub(crate) fn view() -> ClusterView {
         held_back: None,
         readiness: Readiness {
             ready: true,
-            reason: "Ready",
+            reason: Reason::Ready,
             message: "db-2:3306 would be promoted".to_owned(),
             would_promote: Some(addr("db-2:3306")),
             lost: None,
@@ -144,12 +141,14 @@ fn unchanged_state_renders_an_equal_status() {
 #[test]
 fn problem_after_a_pause_does_not_have_the_age_of_the_pause() {
     let (mut input, mut status) = (shown(), MysqlClusterStatus::default());
-    for (second, reason, since) in [(1, "Paused", 1), (2, "Paused", 1), (3, "NoCandidate", 3), (4, "CannotFence", 3)] {
+    for (second, reason, since) in
+        [(1, Reason::Paused, 1), (2, Reason::Paused, 1), (3, Reason::NoCandidate, 3), (4, Reason::CannotFence, 3)]
+    {
         let readiness = &mut input.view.as_mut().unwrap().readiness;
         (readiness.ready, readiness.reason) = (false, reason);
         status = render(&input, &status, at(second));
         let found = status.conditions.iter().find(|it| it.type_ == "FailoverReady").unwrap();
-        assert_eq!(found.last_transition_time.0, at(since), "{reason}");
+        assert_eq!(found.last_transition_time.0, at(since), "{reason:?}");
     }
 }
 

@@ -64,9 +64,7 @@ pub(super) fn refused(resources: &ClusterResources, ownership: &Ownership) -> Op
         generation: desired.generation,
         cluster_name: desired.policy.cluster_name.clone(),
         problem: conflict.problem(),
-        stop: true,
         changes: desired.registered.changes.clone(),
-        off: None,
     };
     Some(ClusterResources { desired: None, refusal: Some(refusal), objects: resources.objects.clone() })
 }

@@ -28,12 +28,11 @@ use crate::{
         tasks::{Task, send_if_changed, spawn},
     },
     core::{
-        model::id::{ClusterKey, ServerAddr},
-        report::{
-            readiness::Readiness,
-            reason::Reason,
-            status::{ClusterView, Quarantined},
+        model::{
+            id::{ClusterKey, ServerAddr},
+            quarantine::Quarantined,
         },
+        report::{readiness::Readiness, reason::Reason, status::ClusterView},
     },
     engine::cluster::RETRY_MS,
     mysql::dialect::quarantine,
@@ -185,14 +184,14 @@ impl StatusReporter {
     /// Withdraws the promise of a failover while a hook vetoes it, or clients could not follow it.
     fn check_obstacles(&self, engine: &Engine, readiness: &mut Readiness) {
         if let Some(veto) = engine.hooks.veto().filter(|_| readiness.begins()) {
-            (readiness.ready, readiness.reason) = (false, Reason::HookRefuses.name());
+            (readiness.ready, readiness.reason) = (false, Reason::HookRefuses);
             readiness.message = format!("the last attempt was {veto}; Baton tries again every {} s", RETRY_MS / 1000);
         }
         let (service, other) =
             (self.failed.as_ref().map(|(it, _)| it), engine.routes.write_problem(&engine.spec.borrow()));
         let lasting = service.into_iter().chain(&other).find(|it| !Reason::ApiUnavailable.is(&it.category));
         if let Some(problem) = lasting.filter(|_| readiness.ready) {
-            (readiness.ready, readiness.reason) = (false, Reason::RouteFailing.name());
+            (readiness.ready, readiness.reason) = (false, Reason::RouteFailing);
             readiness.message =
                 format!("clients would not follow the new primary: {}; {}", problem.message, readiness.message);
         }

@@ -10,9 +10,9 @@ use super::*;
 use crate::{
     controllers::{
         cluster::{
-            change::{Change, ClusterChange, Refusal},
+            ClusterController,
+            change::{Change, ClusterChange, InForce, Refusal},
             leadership::drain_recoveries,
-            mysql_cluster::{Controller, Scope},
             status::{self, Problem},
             supervisors::{dispatch, supervise},
             validation::tests::desired,
@@ -100,18 +100,18 @@ async fn probe_task_is_restarted_after_a_panic() {
 #[tokio::test]
 async fn lists_omit_a_cluster_only_if_it_is_rejected_and_unmanaged() {
     let (shared, spec) = (shared(), unreachable_spec().await);
-    let refused = |category: &str| {
+    let refused = |category: &str, desired| {
         let problem = Problem { category: category.to_owned(), message: String::new() };
-        let (cluster_name, changes) = ("shop".to_owned(), Vec::new());
-        Change::Invalid(Refusal { generation: None, cluster_name, problem, stop: false, changes, off: None })
+        let refusal = Refusal { generation: None, cluster_name: "shop".to_owned(), problem, changes: Vec::new() };
+        Change::Spec(InForce { desired, refusal: Some(refusal) })
     };
-    let served = || Change::Desired(Box::new(validation::Desired::clone(&spec)));
+    let served = || Change::Spec(InForce { desired: Some(Arc::clone(&spec)), refusal: None });
     for (updates, without) in [
-        (vec![refused("InvalidSpec")], true),
-        (vec![refused("ApiUnavailable")], false),
-        (vec![served(), refused("InvalidSpec")], false),
-        (vec![refused("InvalidSpec"), served()], false),
-        (vec![refused("InvalidSpec"), Change::Gone], false),
+        (vec![refused("InvalidSpec", None)], true),
+        (vec![refused("ApiUnavailable", None)], false),
+        (vec![served(), refused("InvalidSpec", Some(Arc::clone(&spec)))], false),
+        (vec![refused("InvalidSpec", None), served()], false),
+        (vec![refused("InvalidSpec", None), Change::Gone], false),
     ] {
         let (sender, changes) = mpsc::channel(2);
         let case = format!("{updates:?}");
@@ -152,7 +152,7 @@ async fn graceful_shutdown_waits_for_a_running_switchover() {
     let server = ApiServer::new();
     let (shared, view_sender) = leading(&server).await;
     let (stop, ready, (sender, changes)) = (CancellationToken::new(), watch::Sender::new(false), mpsc::channel(1));
-    let controller = Controller::new(&server.client(), Scope::All, sender);
+    let controller = ClusterController::new(&server.client(), &[], sender);
     let mut ends = std::pin::pin!(supervise(&shared, controller, changes, &ready, &stop));
     stop.cancel();
     assert!(

@@ -54,8 +54,6 @@ fn route_names(cluster: &ClusterKey, spec: &MysqlClusterSpec) -> Vec<String> {
         options: _,
         proxy: _,
         has_proxy_status: _,
-        has_standby: _,
-        hooks: _,
         queried_domain: _,
     } = external_routes(&cluster.name, spec);
     let services = primary_service_config(spec).into_iter().chain(readers);

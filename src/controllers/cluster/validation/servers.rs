@@ -8,12 +8,10 @@ use jiff::Timestamp;
 use super::{Invalid, promotion_rule};
 use crate::{
     controllers::cluster::dereference::PodServer,
-    core::{
-        model::{
-            id::{AddrError, ServerAddr},
-            policy::ServerFacts,
-        },
-        report::status::Role,
+    core::model::{
+        id::{AddrError, ServerAddr},
+        policy::ServerFacts,
+        topology::Role,
     },
     v1alpha1::{MysqlCluster, MysqlClusterSpec, MysqlClusterStatus, mysql_cluster::Maintenance},
 };

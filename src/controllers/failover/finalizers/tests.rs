@@ -69,7 +69,7 @@ fn record_without_a_cluster_is_released() {
 
 #[tokio::test(start_paused = true)]
 async fn leader_removes_leftover_finalizers_once_and_keeps_others() {
-    use crate::controllers::cluster::mysql_cluster::{Controller, Scope};
+    use crate::controllers::cluster::ClusterController;
     for is_leader in [false, true] {
         let server = ApiServer::new();
         // This version of the operator cannot parse the spec.
@@ -78,7 +78,7 @@ async fn leader_removes_leftover_finalizers_once_and_keeps_others() {
         server.put("mysqlclusters", &cluster);
         server.put("mysqlfailovers", &record(&meta("shop-1", true, false), "Succeeded", ""));
         let (sender, _changes) = mpsc::channel(64);
-        let controller = Controller::new(&server.client(), Scope::All, sender);
+        let controller = ClusterController::new(&server.client(), &[], sender);
         tokio::spawn(controller.finalizers().run(server.client(), move || is_leader));
         tokio::spawn(controller.run(CancellationToken::new()));
         sleep(Duration::from_secs(20)).await;

@@ -9,7 +9,7 @@ use baton_client::records::{
 
 use super::{Records, update_error};
 use crate::{
-    core::failover::{hook::Run, recovery::Recovery},
+    core::{failover::recovery::Recovery, model::hook::Run},
     engine::ports::JournalError,
     k8s::{conditions::cut, jobs::Outcome, status::update},
     v1alpha1::{

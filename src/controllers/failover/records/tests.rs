@@ -21,12 +21,10 @@ use super::*;
 use crate::{
     controllers::failover::{garbage_collection::acknowledge, retention},
     core::{
-        failover::{
-            hook::{Event, Run},
-            recovery::{CandidateRecord, Cause, Evidence, Loss, Outcome, StepRecord, Timings, Verdict},
-        },
+        failover::recovery::{CandidateRecord, Cause, Evidence, Loss, Outcome, StepRecord, Timings, Verdict},
         model::{
             gtid::GtidSet,
+            hook::{Event, Run},
             id::{Epoch, ServerAddr},
         },
     },

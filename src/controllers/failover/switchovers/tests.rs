@@ -6,11 +6,11 @@ use super::*;
 use crate::{
     controllers::failover::retention,
     core::{
-        failover::{
+        failover::recovery::{Outcome, Phase, Recovery, StepRecord},
+        model::{
+            action::Action,
             hook::{Event, Run},
-            recovery::{Outcome, Phase, Recovery, StepRecord},
         },
-        model::action::Action,
     },
     k8s::jobs,
     testing::{api_server::ApiServer, record::recovery, snapshot::addr},

@@ -16,7 +16,7 @@ async fn fleet(server: &ApiServer, template: &Value, source: &Value) -> Fleet {
     let object = json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": "MysqlFleet",
         "metadata": { "name": "all", "namespace": "default" }, "spec": spec });
     server.put("mysqlfleets", &object);
-    Fleets::new(&server.client(), &[]).read("all").await.unwrap()
+    Fleets::new(&server.client()).read("all").await.unwrap()
 }
 
 fn seeds(names: &[&str]) -> Value {
@@ -35,7 +35,7 @@ impl Fixture {
         tokio::spawn(elector.run(CancellationToken::new()));
         shared.wait_until_leads(true).await;
         let fleet = fleet(&server, template, &seeds(&["shop", "crm"])).await;
-        let mut controller = FleetController::new(&shared, &Fleets::new(&server.client(), &[]), &fleet);
+        let mut controller = FleetController::new(&shared, &Fleets::new(&server.client()), &fleet);
         assert_eq!(controller.sync(&fleet).await.unwrap().reason, "InStep");
         Self { server, controller }
     }

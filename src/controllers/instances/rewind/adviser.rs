@@ -187,7 +187,7 @@ impl Case<'_> {
         let (name, snapshot) = (engine.history.unfinished.as_ref(), &engine.snapshot);
         let record = self.records.iter().find(|record| record.metadata.name.as_ref() == name);
         let primary = snapshot.primary.as_ref().and_then(|addr| snapshot.servers.get(addr)?.answering());
-        let is_in_cooldown = engine.view.as_ref().is_some_and(|view| Reason::Blocked.is(view.readiness.reason));
+        let is_in_cooldown = engine.view.as_ref().is_some_and(|view| view.readiness.reason == Reason::Blocked);
         match record.and_then(|record| recovery_of(record).ok()) {
             Some(it) if it.cause.is_switchover() || it.cause.reopens() => Failover::Waiting,
             Some(it) if !it.phase.promoted() && blocked_reason(&it.message).is_some() => Failover::Waiting,

@@ -4,10 +4,8 @@ use super::super::{engine_view::EngineView, spec::Cluster};
 use crate::{
     core::{
         instances::role::Role,
-        standby::{
-            side::{Phase, Side, Term},
-            topology::Mode,
-        },
+        model::standby::Mode,
+        standby::side::{Phase, Side, Term},
     },
     v1alpha1::{
         MysqlClusterStatus,

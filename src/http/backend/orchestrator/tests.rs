@@ -168,7 +168,7 @@ async fn rejected_duplicate_name_does_not_shadow_the_older_cluster() {
         respond(received, picture(backend.clock.now()));
         let problem = Problem { category: category.to_owned(), message: String::new() };
         let (cluster_name, changes) = ("shop".to_owned(), Vec::new());
-        let refusal = Some(Refusal { generation: None, cluster_name, problem, stop: found, changes, off: None });
+        let refusal = Some(Refusal { generation: None, cluster_name, problem, changes });
         backend.registry.refuse(&key("copy"), Some(ClusterResources { refusal, ..ClusterResources::default() }));
         assert_eq!(backend.about("shop").await.is_ok(), found, "{category}");
         assert!(backend.about("db-1").await.is_ok(), "{category}: the address resolves to the managed cluster");

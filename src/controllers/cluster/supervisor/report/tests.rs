@@ -52,7 +52,7 @@ async fn health_metric_of_the_leader_does_not_wait_for_a_status_write() {
     metrics.export_health(watch::channel(BTreeMap::from([(key(), Arc::new(stored))])).1).unwrap();
     let mut input = shown();
     let readiness = &mut input.view.as_mut().unwrap().readiness;
-    (readiness.ready, readiness.reason) = (false, "NoCandidate");
+    (readiness.ready, readiness.reason) = (false, Reason::NoCandidate);
     report.status.send_replace(Some(input));
     let has_risk = || metrics.text().unwrap().contains(r#"risk="NoFailover""#);
     for leads in [true, false, true] {

@@ -1,13 +1,25 @@
 //! Tests of which changes the controller sends to the engine, against the fake API server.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::{mpsc, watch},
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
 
-use super::*;
+use super::{
+    ClusterController,
+    change::{Change, ClusterChange, InForce},
+    secrets::SECRETS_EVERY,
+    status::Problem,
+    validation::Desired,
+};
 use crate::{
-    controllers::cluster::{reconcile::SECRETS_EVERY, validation::Desired},
+    controllers::model::Known,
+    core::model::policy::Mode,
+    k8s::recovery_switch::Recoveries,
     testing::api_server::{ApiServer, Fault, Verb},
 };
 
@@ -16,7 +28,7 @@ mod pods;
 /// A controller on a fake API server.
 struct Fixture {
     server: ApiServer,
-    controller: Controller,
+    known: watch::Receiver<Known>,
     changes: mpsc::Receiver<ClusterChange>,
     stop: CancellationToken,
 }
@@ -29,34 +41,41 @@ impl Drop for Fixture {
 
 impl Fixture {
     fn start(server: &ApiServer) -> Self {
-        let (sender, changes) = mpsc::channel(16);
-        let controller = Controller::new(&server.client(), Scope::All, sender);
-        let stop = CancellationToken::new();
-        tokio::spawn(controller.clone().run(stop.clone()));
-        Self { server: server.clone(), controller, changes, stop }
+        Self::with(server, &[], |controller| controller)
+    }
+
+    fn with(
+        server: &ApiServer,
+        namespaces: &[String],
+        configure: impl FnOnce(ClusterController) -> ClusterController,
+    ) -> Self {
+        let ((sender, changes), stop) = (mpsc::channel(16), CancellationToken::new());
+        let controller = configure(ClusterController::new(&server.client(), namespaces, sender));
+        let known = controller.clusters();
+        tokio::spawn(controller.run(stop.clone()));
+        Self { server: server.clone(), known, changes, stop }
     }
 
     async fn next(&mut self) -> ClusterChange {
         timeout(Duration::from_secs(5), self.changes.recv()).await.expect("no change within 5 s").unwrap()
     }
 
-    /// Returns the next change, which must be a desired state for the cluster `name`.
-    async fn desired(&mut self, name: &str) -> Desired {
-        let change = self.next().await;
-        assert_eq!(change.key.name, name);
-        match change.what {
-            Change::Desired(desired) => *desired,
+    /// Returns the next change, which must be a result for the cluster `name`.
+    async fn in_force(&mut self, name: &str) -> InForce {
+        match self.next().await {
+            ClusterChange { key, what: Change::Spec(in_force) } if key.name == name => in_force,
             other => panic!("{other:?}"),
         }
     }
 
+    async fn desired(&mut self, name: &str) -> Desired {
+        let InForce { desired, refusal } = self.in_force(name).await;
+        assert_eq!(refusal, None);
+        Arc::unwrap_or_clone(desired.unwrap())
+    }
+
     async fn refused(&mut self, name: &str) -> Problem {
-        let change = self.next().await;
-        assert_eq!(change.key.name, name, "{change:?}");
-        match change.what {
-            Change::Invalid(refusal) => refusal.problem,
-            other => panic!("{other:?}"),
-        }
+        self.in_force(name).await.refusal.unwrap().problem
     }
 
     async fn assert_no_change(&mut self) {
@@ -108,12 +127,11 @@ async fn cluster_creation_update_and_deletion_are_each_reported_once() {
     fixture.assert_no_change().await;
     put_cluster(&server, "shop", 1, &servers("db-2"));
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-2:3306"]);
-    let hosts =
-        |known: &model::Known| known.values().map(|object| object.spec.servers[0].host.clone()).collect::<Vec<_>>();
-    assert_eq!(hosts(&fixture.controller.clusters().borrow()), ["db-2"], "`known` has the latest version");
+    let hosts = |known: &Known| known.values().map(|object| object.spec.servers[0].host.clone()).collect::<Vec<_>>();
+    assert_eq!(hosts(&fixture.known.borrow()), ["db-2"], "`known` has the latest version");
     server.remove("mysqlclusters", "default", "shop");
     assert!(matches!(fixture.next().await.what, Change::Gone));
-    assert!(fixture.controller.clusters().borrow().is_empty());
+    assert!(fixture.known.borrow().is_empty());
     put_cluster(&server, "shop", 1, &servers("db-3"));
     assert_eq!(addresses(&fixture.desired("shop").await), ["db-3:3306"]);
     assert_eq!(server.writes().len(), 0, "the controller never writes");
@@ -182,11 +200,11 @@ async fn deleted_namespace_does_not_block_the_other_namespaces() {
             refused.then_some(Fault::Refuse(403))
         });
         let (sender, _changes) = mpsc::channel(16);
-        let scope = Scope::Namespaces(vec!["default".to_owned(), "away".to_owned()]);
-        let controller = Controller::new(&server.client(), scope, sender);
+        let scope = &["default".to_owned(), "away".to_owned()];
+        let controller = ClusterController::new(&server.client(), scope, sender);
         let stop = CancellationToken::new();
-        tokio::spawn(controller.clone().run(stop.clone()));
         let mut synced = controller.synced();
+        tokio::spawn(controller.run(stop.clone()));
         let known = timeout(Duration::from_secs(1), synced.wait_for(|synced| *synced)).await.is_ok();
         assert_eq!(known, serves, "{gone:?}");
         stop.cancel();
@@ -209,7 +227,7 @@ async fn older_cluster_owns_a_server_that_two_clusters_list() {
     let mut sent = [fixture.next().await, fixture.next().await];
     sent.sort_by_key(|change| change.key.clone());
     assert!(matches!(sent[0].what, Change::Gone), "{:?}", sent[0]);
-    assert!(matches!(sent[1].what, Change::Desired(_)), "{:?}", sent[1]);
+    assert!(matches!(sent[1].what, Change::Spec(InForce { refusal: None, .. })), "{:?}", sent[1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -254,8 +272,10 @@ async fn unparsable_cluster_does_not_affect_other_clusters() {
     let mut fixture = Fixture::start(&server);
     let mut sent = [fixture.next().await, fixture.next().await];
     sent.sort_by_key(|change| change.key.clone());
-    assert!(matches!(&sent[0].what, Change::Invalid(refusal) if refusal.problem.category == "Unreadable"));
-    assert!(matches!(sent[1].what, Change::Desired(_)));
+    assert!(
+        matches!(&sent[0].what, Change::Spec(InForce { refusal: Some(refusal), .. }) if refusal.problem.category == "Unreadable")
+    );
+    assert!(matches!(sent[1].what, Change::Spec(InForce { refusal: None, .. })));
 }
 
 #[tokio::test(start_paused = true)]
@@ -324,7 +344,7 @@ async fn nodes_are_watched_only_if_enabled() {
         put_cluster(&server, "shop", 1, &servers("db-1"));
         let (sender, mut changes) = mpsc::channel(16);
         let stop = CancellationToken::new();
-        let controller = Controller::new(&server.client(), Scope::All, sender).with_nodes(nodes);
+        let controller = ClusterController::new(&server.client(), &[], sender).with_nodes(nodes);
         tokio::spawn(controller.run(stop.clone()));
         timeout(Duration::from_secs(5), changes.recv()).await.expect("no change within 5 s").unwrap();
         assert_eq!(server.calls().iter().any(|call| call.resource == "nodes"), nodes);
@@ -383,11 +403,7 @@ async fn forbidden_namespace_does_not_end_the_wait_for_other_registrations() {
         "mysqlregistrations" if call.verb == Verb::List => Some(Fault::Delay(300)),
         _ => None,
     });
-    let (sender, changes) = mpsc::channel(16);
-    let scope = Scope::Namespaces(vec!["default".to_owned(), "away".to_owned()]);
-    let (controller, stop) = (Controller::new(&server.client(), scope, sender), CancellationToken::new());
-    tokio::spawn(controller.clone().run(stop.clone()));
-    let mut fixture = Fixture { server, controller, changes, stop };
+    let mut fixture = Fixture::with(&server, &["default".to_owned(), "away".to_owned()], |controller| controller);
     assert_eq!(fixture.desired("shop").await.registered.alias.as_deref(), Some("web"));
 }
 
@@ -398,7 +414,10 @@ async fn rejected_cluster_still_reports_its_audit_entries() {
     put_registration(&server, "shop", &json!({ "changes": [pause] }));
     put_cluster(&server, "shop", 1, &servers("db-1"));
     let sent = Fixture::start(&server).next().await.what;
-    assert!(matches!(&sent, Change::Invalid(refusal) if refusal.changes.len() == 1), "the Secret is missing: {sent:?}");
+    assert!(
+        matches!(&sent, Change::Spec(InForce { refusal: Some(refusal), .. }) if refusal.changes.len() == 1),
+        "the Secret is missing: {sent:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -406,12 +425,8 @@ async fn global_recovery_switch_pauses_every_cluster() {
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
-    let (sender, changes) = mpsc::channel(16);
     let (switch, receiver) = watch::channel(None);
-    let controller = Controller::new(&server.client(), Scope::All, sender).with_switch(receiver);
-    let stop = CancellationToken::new();
-    tokio::spawn(controller.clone().run(stop.clone()));
-    let mut fixture = Fixture { server, controller, changes, stop };
+    let mut fixture = Fixture::with(&server, &[], |controller| controller.with_switch(receiver));
     fixture.assert_no_change().await;
     for why in [Some("ann did it".to_owned()), None] {
         switch.send_replace(Some(why.clone().map_or(Recoveries::Enabled, Recoveries::Disabled)));
@@ -422,14 +437,11 @@ async fn global_recovery_switch_pauses_every_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn rejected_version_still_turns_baton_off() {
-    use crate::{controllers::cluster::supervisors::Supervised, core::model::policy::Mode};
-
     let server = ApiServer::new();
     put_secret(&server, "YQ==");
     put_cluster(&server, "shop", 1, &servers("db-1"));
     let mut fixture = Fixture::start(&server);
-    let mut supervised = Supervised::new(Default::default());
-    supervised.accept(Arc::new(fixture.desired("shop").await));
+    fixture.desired("shop").await;
     let maintenance = json!([{ "servers": ["db-1"], "until": "2999-01-01T00:00:00Z", "reason": "disk" }]);
     for problem in [
         json!({ "servers": [{ "host": "db-2" }, { "host": "DB-2" }] }),
@@ -444,9 +456,9 @@ async fn rejected_version_still_turns_baton_off() {
             let mut spec = problem.clone();
             spec[field] = value;
             put_cluster(&server, "shop", 1, &spec);
-            let Change::Invalid(refusal) = fixture.next().await.what else { panic!("{spec} is accepted") };
-            supervised.refuse(refusal);
-            let desired = supervised.resources.borrow().desired.clone().unwrap();
+            let InForce { desired: Some(desired), refusal: Some(_) } = fixture.in_force("shop").await else {
+                panic!("{spec}")
+            };
             let policy = &desired.policy;
             assert_eq!((policy.failover.mode, policy.paused, policy.maintenance.len()), expected, "{spec}");
             assert_eq!(addresses(&desired), ["db-1:3306"]);
@@ -457,18 +469,13 @@ async fn rejected_version_still_turns_baton_off() {
 /// `kubectl delete -f` also deletes the Secret. The last valid version still has the password.
 #[tokio::test(start_paused = true)]
 async fn deletion_restores_the_servers_even_if_the_spec_is_rejected() {
-    use crate::controllers::cluster::supervisors::Supervised;
-
     for (mode, secret) in [("Auto", "missing"), ("SemiSync", "missing"), ("SemiSync", "s")] {
         let server = ApiServer::new();
         put_secret(&server, "YQ==");
         let mut spec = json!({ "servers": [{ "host": "db-1" }], "durability": { "mode": mode } });
         put_cluster(&server, "shop", 1, &spec);
         let mut fixture = Fixture::start(&server);
-        let mut supervised = Supervised::new(Default::default());
-        supervised.accept(Arc::new(fixture.desired("shop").await));
-        let manages = |it: &Supervised| it.resources.borrow().desired.as_ref().unwrap().policy.semi_sync.is_some();
-        assert!(manages(&supervised));
+        assert!(fixture.desired("shop").await.policy.semi_sync.is_some());
         // A real deletion raises the generation. Here only a change of the spec does.
         (spec["credentials"], spec["paused"]) = (json!({ "secretName": secret }), json!(false));
         let metadata = json!({ "name": "shop", "namespace": "default", "finalizers": ["example.com/held"],
@@ -478,11 +485,49 @@ async fn deletion_restores_the_servers_even_if_the_spec_is_rejected() {
             "mysqlclusters",
             &json!({ "apiVersion": "mysql.baton.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec }),
         );
-        match fixture.next().await.what {
-            Change::Invalid(refusal) => supervised.refuse(refusal),
-            Change::Desired(desired) => supervised.accept(desired.into()),
-            other => panic!("{other:?}"),
-        }
-        assert!(!manages(&supervised), "{mode} with the Secret {secret}");
+        let desired = fixture.in_force("shop").await.desired.unwrap();
+        assert_eq!(desired.policy.semi_sync, None, "{mode} with the Secret {secret}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_change_is_sent_only_if_it_changes_the_desired_state() {
+    let server = ApiServer::new();
+    put_secret(&server, "YQ==");
+    put_cluster(&server, "shop", 1, &servers("db-1"));
+    let mut fixture = Fixture::start(&server);
+    fixture.desired("shop").await;
+    let put_status = |state: &str| {
+        let mut cluster = server.object("mysqlclusters", "default", "shop").unwrap();
+        let found =
+            json!({ "address": "db-2:3306", "role": "Replica", "discovered": true, "state": state, "writable": false });
+        cluster["status"] = json!({ "servers": [found] });
+        server.put("mysqlclusters", &cluster);
+    };
+    put_status("Answering");
+    assert_eq!(fixture.desired("shop").await.known.len(), 1);
+    put_status("Failing");
+    sleep(SECRETS_EVERY * 2).await;
+    fixture.assert_no_change().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn unparsable_version_turns_baton_off_and_the_earlier_one_follows_its_secret() {
+    let server = ApiServer::new();
+    put_secret(&server, "YQ==");
+    put_cluster(&server, "shop", 1, &servers("db-1"));
+    let mut fixture = Fixture::start(&server);
+    fixture.desired("shop").await;
+    let next = async |fixture: &mut Fixture| {
+        let InForce { desired: Some(desired), refusal } = fixture.in_force("shop").await else { panic!() };
+        let password = desired.connect.account.credentials().1;
+        format!("{} {password} {:?}", desired.policy.paused, refusal.map(|it| it.problem.category))
+    };
+    put_cluster(&server, "shop", 1, &json!({ "servers": "none", "paused": true }));
+    assert_eq!(next(&mut fixture).await, r#"true a Some("Unreadable")"#);
+    put_secret(&server, "Yg==");
+    sleep(SECRETS_EVERY).await;
+    assert_eq!(next(&mut fixture).await, r#"true b Some("Unreadable")"#);
+    put_cluster(&server, "shop", 1, &servers("db-1"));
+    assert_eq!(next(&mut fixture).await, "false b None");
 }

@@ -1,7 +1,5 @@
 //! Controller tests for clusters that select their servers with `podSelector`.
 
-use tokio::time::sleep;
-
 use super::*;
 
 fn put_pod(server: &ApiServer, name: &str, app: &str, ip: &str) {
