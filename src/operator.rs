@@ -138,9 +138,6 @@ pub enum AppError {
 ///
 /// When another replica has held the Lease, all tasks are replaced by new ones that start as a standby. The old tasks never
 /// count as the leader again, so none acts on what it knew before the other leader's changes.
-///
-/// # Errors
-/// [`AppError`].
 pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     deadline::follow_latency();
     let mut lost = None;

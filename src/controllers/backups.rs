@@ -36,6 +36,7 @@ use tokio::{
     sync::{mpsc, watch},
     time::{MissedTickBehavior, interval},
 };
+use tracing::Instrument;
 
 use self::{objects::Objects, reconcile::BackupController};
 use super::{
@@ -159,7 +160,9 @@ impl BackupReconciler {
             let mut missing = work.borrow_and_update().clone();
             missing.retain(|key, _| store.get(&ObjectRef::new(&key.name).within(&key.namespace)).is_none());
             for (key, objects) in missing.into_iter().filter(|(_, objects)| objects.cluster.is_none()) {
-                Box::pin(BackupController::new(&self.shared, self.settings.clone(), key).reconcile(&objects)).await;
+                let span = tracing::error_span!("reconcile", cluster = %key);
+                let mut controller = BackupController::new(&self.shared, self.settings.clone(), key);
+                Box::pin(controller.reconcile(&objects).instrument(span)).await;
             }
         }
     }

@@ -151,7 +151,7 @@ async fn delete_leftovers(mut context: RouteContext) {
             {
                 Ok(Ok(_)) => done = Some(specs),
                 Ok(Err(error)) => {
-                    tracing::warn!(cluster = %context.key, %error, "failed to delete the objects of a Service that is no longer in spec.routing; retrying")
+                    tracing::warn!(%error, "failed to delete the objects of a Service that is no longer in spec.routing; retrying")
                 }
                 Err(_) => {}
             }
@@ -439,7 +439,7 @@ impl RouteController {
         let Ok(cluster) = call("read the MysqlCluster", clusters.get(&key.name)).await else { return };
         let stored = cluster.status.as_ref().and_then(|status| status.epoch).unwrap_or_default();
         if u32::try_from(epoch).is_ok_and(|epoch| i64::from(epoch) > stored) && points_to(current, &cluster) {
-            tracing::info!(cluster = %key, route = self.name, epoch, "continuing from the epoch that a route has");
+            tracing::info!(route = self.name, epoch, "continuing from the epoch that a route has");
             self.newest.send_modify(|newest| *newest = Epoch(epoch).max(*newest));
         }
     }

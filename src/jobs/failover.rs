@@ -12,7 +12,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use self::handoff::Handoff;
+use self::handoff::Handoff;use tracing::Instrument;
+
 use crate::{
     controllers::{
         cluster::{
@@ -118,9 +119,6 @@ impl Leadership for LeaseExpiry {
 }
 
 /// Runs the failover Job.
-///
-/// # Errors
-/// [`JobError`].
 pub(crate) async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
     let client = client().await?;
     let desired = read(|| Box::pin(of_record(&client, &settings.namespace, &settings.record))).await?;
@@ -154,7 +152,8 @@ async fn execute(
     let identity = lease::identity(&settings.pod_name);
     let (events, publishing) = Events::new(client, &identity);
     let publishing = tokio::spawn(publishing);
-    let result = Box::pin(work(client, settings, identity, desired, events, handoff)).await;
+    let span = tracing::error_span!("failover", cluster = %desired.key);
+    let result = Box::pin(work(client, settings, identity, desired, events, handoff).instrument(span)).await;
     // All Event senders have been dropped, so the publisher exits once its queue is empty.
     drop(timeout(EVENT_FLUSH_TIMEOUT, publishing).await);
     result

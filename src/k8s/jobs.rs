@@ -213,9 +213,6 @@ impl Jobs {
 
     /// Returns the progress and the UID of the Job, or `None` if it does not exist. A Job with the right name but
     /// another owner or different work is reported as failed.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn find(&self, task: &Task<'_>) -> Result<Option<(Outcome, String)>, CallError> {
         let api: Api<Job> = Api::namespaced(self.client.clone(), &task.key.namespace);
         let found = within(BUDGET, "read the Job", api.get_opt(&task.name)).await?;

@@ -27,9 +27,6 @@ pub const CHANGING: &[(&str, &str)] = &[
 const CONCURRENT_REVIEWS: usize = 8;
 
 /// Returns the user to whom `token` belongs, or `None` if the API server does not accept the token.
-///
-/// # Errors
-/// [`CallError`].
 pub async fn token_user(client: &Client, token: &SecretString) -> Result<Option<UserInfo>, CallError> {
     let spec = TokenReviewSpec { token: token.expose_secret().to_owned(), audiences: None };
     let review = TokenReview { spec, ..TokenReview::default() };
@@ -40,9 +37,6 @@ pub async fn token_user(client: &Client, token: &SecretString) -> Result<Option<
 
 /// Checks whether `user` has all `rights` (verb and resource) in each of `namespaces`. An empty list requires the
 /// rights cluster-wide.
-///
-/// # Errors
-/// [`CallError`].
 pub async fn is_allowed(
     client: &Client,
     user: &UserInfo,

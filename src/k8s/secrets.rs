@@ -89,9 +89,6 @@ impl SecretError {
 }
 
 /// Reads the Secret `name`.
-///
-/// # Errors
-/// [`SecretError`].
 pub async fn fetch(api: &Api<Secret>, name: &str) -> Result<Loaded, SecretError> {
     if !names::is_valid(name) {
         return Err(SecretError::InvalidName(name.to_owned()));

@@ -38,9 +38,6 @@ pub async fn upload(repository: &Repository, id: &str, folder: &Path, progress: 
 }
 
 /// Writes the manifest of a backup, and reads it back.
-///
-/// # Errors
-/// A request fails.
 pub async fn commit(repository: &Repository, backup: &Backup) -> Result<()> {
     let name = format::backup_manifest(&backup.id);
     repository.write(&name, backup).await?;

@@ -45,9 +45,6 @@ pub struct Measured {
 
 impl Measured {
     /// Stores the measurements beside the backup.
-    ///
-    /// # Errors
-    /// The request fails.
     pub async fn store(self, repository: &Repository, id: &str) -> Result<()> {
         #[derive(Serialize)]
         struct Stored {

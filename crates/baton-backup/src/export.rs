@@ -126,9 +126,6 @@ pub struct Manifest {
 
 /// Runs the export, unless a complete one already exists, and returns its manifest. It connects to `source`, which can
 /// be another address of `order.server`, such as its loopback address. The manifest always records `order.server`.
-///
-/// # Errors
-/// [`ExportJobError`].
 pub async fn save(order: &ExportRequest, source: &ServerAddr) -> Result<Manifest, ExportJobError> {
     order.check_name()?;
     timeout(order.deadline, export_and_upload(order, source)).await.map_err(|_| ExportJobError::Late(order.deadline))?

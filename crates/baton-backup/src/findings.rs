@@ -57,9 +57,6 @@ impl Finding {
     }
 
     /// Stores the finding. `reason` is a description for users. It is not encrypted, so it must not reveal any data.
-    ///
-    /// # Errors
-    /// The request fails.
     pub async fn store(&self, repository: &Repository, reason: &str) -> Result<()> {
         tracing::warn!(finding = self.name(), reason, "recording a finding in the repository");
         repository.write(&format!("{FINDINGS}/{}", self.name()), &json!({ "format": FORMAT, "reason": reason })).await
@@ -67,9 +64,6 @@ impl Finding {
 }
 
 /// Returns the findings of a history, oldest first.
-///
-/// # Errors
-/// A request fails.
 pub async fn list(repository: &Repository) -> Result<Vec<Finding>> {
     let (mut all, mut pages) = (Vec::new(), repository.pages(FINDINGS, ""));
     while let Some(page) = pages.next().await? {

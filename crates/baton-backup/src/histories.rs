@@ -15,9 +15,6 @@ const LISTED_MAX: usize = 8;
 
 impl Repository {
     /// Returns the IDs of the histories that have a directory of backups.
-    ///
-    /// # Errors
-    /// A request fails.
     pub async fn histories(&self) -> Result<Vec<String>> {
         let mut found = Vec::new();
         for id in self.directories("").await? {
@@ -81,9 +78,6 @@ pub struct Opened {
 }
 
 /// Returns the history at `prefix`, if `prefix` is itself the directory of a history.
-///
-/// # Errors
-/// A request fails.
 pub async fn itself(prefix: &Repository) -> Result<Option<Opened>> {
     let inside = prefix.directories("").await?.iter().any(|name| name == format::BACKUPS);
     let history = if inside { prefix.read::<History>(format::HISTORY).await? } else { None };
@@ -124,9 +118,6 @@ async fn named(prefix: &Repository, name: &str) -> Result<Vec<History>> {
 }
 
 /// Returns the newest history with the same namespace and cluster name as the history `id`, unless that is `id` itself.
-///
-/// # Errors
-/// A request fails.
 pub async fn successor(prefix: &Repository, id: &str) -> Result<Option<History>> {
     let all = match named(prefix, id.rsplit_once('-').unwrap_or_default().0).await {
         Err(error) if error.kind == Kind::RepositoryDamaged => return Ok(None),

@@ -114,9 +114,6 @@ pub(crate) async fn end(repository: &Repository) -> Result<Catalog> {
 
 /// Waits until the archive has passed `time`, or has the transactions `gtids`. Returns `false` if the archiver has
 /// stopped, or if `time` lies in the future.
-///
-/// # Errors
-/// A request fails.
 pub async fn wait(repository: &Repository, time: Timestamp, gtids: Option<&GtidSet>) -> Result<bool> {
     let (mut last, mut deadline) = (None, Instant::now());
     loop {

@@ -65,9 +65,6 @@ fn old_findings(catalog: &Catalog) -> Vec<String> {
 }
 
 /// Deletes a backup, its manifest first.
-///
-/// # Errors
-/// A request fails.
 pub async fn backup(repository: &Repository, id: &str) -> Result<()> {
     let directory = format!("{BACKUPS}/{id}");
     repository.delete(&directory, [MANIFEST.to_owned()]).await?;
@@ -78,9 +75,6 @@ pub async fn backup(repository: &Repository, id: &str) -> Result<()> {
 
 /// Deletes a whole history. The archive goes before the backups and `history.json` goes last, so that a user can still
 /// name the history after an interrupted call.
-///
-/// # Errors
-/// A request fails.
 pub async fn history(repository: &Repository) -> Result<()> {
     for directory in [SEGMENTS, FINDINGS] {
         repository.delete_while(directory, "", |_| true).await?;

@@ -49,9 +49,6 @@ pub struct Replay {
 
 impl Replay {
     /// Finds the segments that follow the plan's backup. `server` is the version that will apply them.
-    ///
-    /// # Errors
-    /// A request fails.
     pub async fn new(repository: &Repository, plan: &Plan, server: Version) -> Result<Self> {
         let (mut names, mut total) = (VecDeque::new(), 0);
         for (span, numbers) in plan.spans.iter().filter_map(|span| Some((span, segments::numbers(span)?))) {

@@ -16,9 +16,6 @@ const READS: usize = 8;
 
 /// Passes the description of each damaged backup or segment to `report`, and records a finding for damaged data.
 /// Returns the numbers of backups and segments.
-///
-/// # Errors
-/// A request fails.
 pub async fn run(repository: &Repository, mut report: impl FnMut(&str)) -> Result<(u64, u64)> {
     let mut note = |result: Result<()>| match result {
         Err(error) if error.kind == Kind::RepositoryDamaged => {

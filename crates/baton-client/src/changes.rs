@@ -82,9 +82,6 @@ pub fn maintenance(
 }
 
 /// Sets `field` of a cluster's spec to the result of calling `value` on the current object. Retries on a conflict.
-///
-/// # Errors
-/// [`CallError`].
 pub async fn change(
     client: &Client,
     (namespace, name): (&str, &str),
@@ -106,9 +103,6 @@ pub async fn change(
 }
 
 /// Acknowledges a recovery on behalf of `user` by annotating its `MysqlFailover`.
-///
-/// # Errors
-/// [`CallError`].
 pub async fn acknowledge(
     client: &Client,
     (namespace, record): (&str, &str),

@@ -161,9 +161,6 @@ pub fn configure(config: &mut kube::Config) {
 }
 
 /// Waits at most `budget` for `call`, or longer in an operator whose API server is slow. `what` completes the error message "failed to ...".
-///
-/// # Errors
-/// [`CallError`].
 pub async fn within<T>(
     budget: Duration,
     what: &'static str,
@@ -182,9 +179,6 @@ pub async fn within<T>(
 }
 
 /// Calls [`within`] with the default deadline, [`CALL`].
-///
-/// # Errors
-/// [`CallError`].
 pub async fn call<T>(what: &'static str, call: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {
     within(CALL, what, call).await
 }

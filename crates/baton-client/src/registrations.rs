@@ -21,9 +21,6 @@ const CAS_ATTEMPTS_MAX: u32 = 10;
 
 /// Reads a cluster's registration, including its expired entries. Returns an empty one if it does not exist or reading
 /// it is forbidden.
-///
-/// # Errors
-/// [`CallError`].
 pub async fn registered(client: &Client, namespace: &str, name: &str) -> Result<MysqlRegistrationSpec, CallError> {
     let api: Api<MysqlRegistration> = Api::namespaced(client.clone(), namespace);
     match call("read the MysqlRegistration", api.get_opt(name)).await {

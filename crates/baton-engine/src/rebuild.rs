@@ -175,7 +175,7 @@ impl<P: RebuildPort> Controller<P> {
         }
         let result = self.ports.persist(addr, from, to, None).await;
         if let Err(error) = &result {
-            tracing::debug!(cluster = %self.key, server = %addr, %error, "failed to persist the rebuild state");
+            tracing::debug!(server = %addr, %error, "failed to persist the rebuild state");
         }
         result.is_ok()
     }

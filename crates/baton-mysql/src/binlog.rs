@@ -133,9 +133,6 @@ pub async fn export(
 }
 
 /// Returns the names of the binary logs on `addr` that contain transactions from `errant`, oldest first.
-///
-/// # Errors
-/// [`SessionError`].
 pub async fn locate(addr: &ServerAddr, options: &Options, errant: &GtidSet) -> Result<Vec<String>, SessionError> {
     let mut session = Session::connect(addr, options, &ConnectionHints::default(), "baton/locate", STEP_MS).await?;
     let (mut remaining, mut found) = (errant.clone(), Vec::new());

@@ -67,9 +67,6 @@ pub struct Cloner {
 
 impl Cloner {
     /// Connects to the server.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn connect(addr: &ServerAddr, options: &Options, now: &Now) -> Result<Self, SessionError> {
         let known = ConnectionHints::default();
         let connect = Session::connect(addr, options, &known, "baton/rebuild", STEP_MS);
@@ -77,9 +74,6 @@ impl Cloner {
     }
 
     /// Takes a full probe without cached values.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn probe(&mut self) -> Result<Box<Observation>, SessionError> {
         let options = ProbeOptions { slow: true, budget_ms: STEP_MS, ..ProbeOptions::default() };
         let now = Arc::clone(&self.now);
@@ -89,9 +83,6 @@ impl Cloner {
     /// Takes a full probe and reads the facts that decide whether the server can take part in a clone. If `errant`
     /// gives its errant transactions, this also checks how the process that wrote them ended. The facts are empty for
     /// versions without `CLONE`.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn inspect(&mut self, errant: Option<&GtidSet>) -> Result<CloneProbe, SessionError> {
         let facts = if self.session.version.has_clone() { self.facts(errant).await? } else { Facts::default() };
         Ok(CloneProbe { observation: *self.probe().await?, facts })
@@ -130,9 +121,6 @@ impl Cloner {
     }
 
     /// Returns the status of the latest clone into this server, or `None` if it has no record of one.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn clone_status(&mut self) -> Result<Option<Copying>, SessionError> {
         match self.query_row("the query on performance_schema.clone_status", clone::STATUS).await {
             Ok(row) => Ok(row.as_ref().map(Named).map(|row| Copying {
@@ -148,9 +136,6 @@ impl Cloner {
     }
 
     /// Returns the copied and the expected bytes of the latest clone into this server.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn cloned_bytes(&mut self) -> Result<(u64, u64), SessionError> {
         let label = "the query on performance_schema.clone_progress";
         let row = self.session.text_rows(label, dialect::instance::clone::PROGRESS, STEP_MS).await?.concat();
@@ -160,9 +145,6 @@ impl Cloner {
 
     /// Turns `super_read_only` back on, if the server has the given UUID and has not been made writable in the
     /// meantime.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn restore_super_read_only(&mut self, uuid: &str) -> Result<(), SessionError> {
         let closed = self.query_row("SELECT @@super_read_only", clone::SUPER_READ_ONLY).await?;
         if closed.and_then(|row| Named(&row).number::<u8>(&["closed"])) == Some(1) {
@@ -174,18 +156,12 @@ impl Cloner {
     }
 
     /// Aborts a clone by killing its connection.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn end(&mut self, session: u64) -> Result<(), SessionError> {
         self.execute("KILL of the clone", &promotion::kill(session)).await
     }
 
     /// Replaces the server's data with the donor's, within `budget_ms`. The clone must start before `until` and within
     /// 5 s. The server enforces that deadline on its own clock.
-    ///
-    /// # Errors
-    /// [`CloneError`].
     pub async fn overwrite(
         mut self,
         plan: &Plan,

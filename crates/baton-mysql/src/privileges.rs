@@ -42,9 +42,6 @@ const MARIADB: &[&str] = &[
 ];
 
 /// Returns the global privileges of the session's account, in upper case.
-///
-/// # Errors
-/// [`SessionError`].
 pub async fn held(session: &mut Session, budget_ms: u64) -> Result<BTreeSet<String>, SessionError> {
     Ok(Grants::read(session, budget_ms).await?.global())
 }

@@ -413,9 +413,6 @@ impl Session {
 
     /// Converts the session into a stream of binary log events, from the start of `file` to the current end of the last
     /// log.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub(super) async fn into_binlog(mut self, file: &str, budget_ms: u64) -> Result<BinlogStream, SessionError> {
         if self.version.flavor == Flavor::MariaDb {
             self.query("SET @mariadb_slave_capability", dialect::binlog::MARIADB_READS_GTIDS, 0, budget_ms).await?;

@@ -122,9 +122,6 @@ impl Database {
     }
 
     /// Returns the first `most` rows of `query`, each as a map from column name to text. NULL values are omitted.
-    ///
-    /// # Errors
-    /// [`SessionError`].
     pub async fn rows(
         &self,
         query: &str,

@@ -61,9 +61,6 @@ impl Watch {
     }
 
     /// Returns the user who may have written without the binary log since the last check. Only a `primary` has any.
-    ///
-    /// # Errors
-    /// A query fails.
     pub async fn check<S: Rows>(&mut self, session: &mut S, primary: bool) -> Result<Option<String>, S::Error> {
         let Ok([set_at, set_by]) = <[String; 2]>::try_from(session.rows(LAST_SET).await?.concat()) else {
             return Ok(None);

@@ -192,9 +192,6 @@ impl ArgoCd {
     }
 
     /// Triggers an immediate refresh of the Application, as a webhook does.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub fn refresh(&self) -> Result<(), FixtureError> {
         let note = "argocd.argoproj.io/refresh=normal";
         kubectl(&["--namespace", &self.namespace, "annotate", "--overwrite", "application", APPLICATION, note])?;
@@ -202,9 +199,6 @@ impl ArgoCd {
     }
 
     /// Returns the Application's sync status, health status and number of syncs, for example `Synced Healthy 1`.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub fn state(&self) -> Result<String, FixtureError> {
         let found = kubectl(&["--namespace", &self.namespace, "get", "application", APPLICATION, "--output=json"])?;
         let found: Value = serde_json::from_str(&found).map_err(|error| unfit(&error))?;

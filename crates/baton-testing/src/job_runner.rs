@@ -70,9 +70,6 @@ impl JobRunner {
     }
 
     /// Lists the Jobs in the namespace.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn all(&self) -> Result<Vec<Job>, KubernetesError> {
         let list = self.jobs.list(&ListParams::default()).await;
         let what = || "list the Jobs".to_owned();

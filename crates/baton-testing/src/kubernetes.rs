@@ -157,9 +157,6 @@ impl Kubernetes {
     }
 
     /// Applies the Secret `name` with the MySQL accounts of the fixtures.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn apply_credentials(&self, name: &str) -> Result<(), KubernetesError> {
         let data = json!({"username": "baton", "password": "baton",
             "replication-username": "repl", "replication-password": "repl"});
@@ -168,9 +165,6 @@ impl Kubernetes {
     }
 
     /// Applies a `MysqlCluster` that lists `servers`. The fields of `more` are added to its spec.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn apply_cluster(
         &self,
         name: &str,
@@ -190,17 +184,11 @@ impl Kubernetes {
     }
 
     /// Applies an object of a Baton kind or of one of the built-in kinds that this client supports.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn apply(&self, kind: &str, object: Value) -> Result<(), KubernetesError> {
         self.patch(&self.api(kind), object).await
     }
 
     /// Returns the object `name` of `kind`, if it exists.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn get(&self, kind: &str, name: &str) -> Result<Option<DynamicObject>, KubernetesError> {
         self.api(kind).get_opt(name).await.map_err(|source| api(&format!("read {name}"), source))
     }
@@ -216,9 +204,6 @@ impl Kubernetes {
     }
 
     /// Lists the objects of `kind` in the namespace.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn list(&self, kind: &str) -> Result<Vec<DynamicObject>, KubernetesError> {
         let list = self.api(kind).list(&ListParams::default()).await;
         list.map(|list| list.items).map_err(|source| api(&format!("list {kind}"), source))
@@ -249,9 +234,6 @@ impl Kubernetes {
     }
 
     /// Starts to record the revisions of the object `name` of `kind`.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn revisions(&self, kind: &str, name: &str) -> io::Result<Revisions> {
         Revisions::record(self.api(kind), name).await
     }
@@ -270,9 +252,6 @@ impl Kubernetes {
     }
 
     /// Returns the newest MysqlFailover of cluster `name`.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn failover_of(&self, name: &str) -> Result<Option<DynamicObject>, KubernetesError> {
         let of_cluster = |object: &DynamicObject| {
             object.data.pointer("/spec/clusterName").and_then(Value::as_str).is_some_and(|cluster| cluster == name)
@@ -304,9 +283,6 @@ impl Kubernetes {
     }
 
     /// Deletes an object if it exists.
-    ///
-    /// # Errors
-    /// Fails if the API request fails.
     pub async fn delete(&self, kind: &str, name: &str) -> Result<(), KubernetesError> {
         match self.api(kind).delete(name, &DeleteParams::default()).await {
             Ok(_) => Ok(()),

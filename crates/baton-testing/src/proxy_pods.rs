@@ -211,9 +211,6 @@ async fn keep_on_node(api: &Api<Pod>, pod: &Pod) -> kube::Result<()> {
 }
 
 /// Creates the Secret `app` with the account of the test clients, and returns settings of the proxy that name it.
-///
-/// # Errors
-/// Fails if the API request fails.
 pub async fn settings(kubernetes: &Kubernetes) -> Result<serde_json::Value, super::kubernetes::KubernetesError> {
     let data = json!({ "username": "app", "password": "app" });
     let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "app" }, "stringData": data });

@@ -92,9 +92,9 @@ impl BackupController {
     fn note(&self, result: Result<(), CallError>) {
         match result {
             Err(error) if error.is_forbidden() => {
-                tracing::warn!(cluster = %self.key, %error, "failed to reconcile the backups")
+                tracing::warn!(%error, "failed to reconcile the backups")
             }
-            Err(error) => tracing::debug!(cluster = %self.key, %error, "failed to reconcile the backups; retrying"),
+            Err(error) => tracing::debug!(%error, "failed to reconcile the backups; retrying"),
             Ok(()) => {}
         }
     }

@@ -33,9 +33,6 @@ const ANNOTATION: &str = "mysql.baton.dev/defaulted";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Removes the stored defaults, and leaves the newest version of the cluster in `object`.
-///
-/// # Errors
-/// [`CallError`].
 pub(super) async fn remove(
     api: &Api<StoredCluster>,
     key: &ClusterKey,

@@ -44,9 +44,6 @@ impl From<SecretError> for ReadError {
 }
 
 /// Loads the desired state of the cluster to which the `MysqlFailover` `name` belongs.
-///
-/// # Errors
-/// [`ReadError`].
 pub async fn of_record(client: &Client, namespace: &str, name: &str) -> Result<Desired, ReadError> {
     let records: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
     let record = call("read the MysqlFailover", records.get(name)).await?;

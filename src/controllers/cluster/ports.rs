@@ -125,9 +125,9 @@ impl ClusterPorts {
         }
         let (cluster, recovery, more) = (self.records.key(), &recovery.record, JOB_CONNECTIONS);
         match Box::pin(self.act(&server, Action::AllowConnections { more }, budget_ms)).await {
-            Ok(_) => tracing::info!(%cluster, recovery, %server, "raised max_connections for the failover Job"),
+            Ok(_) => tracing::info!(recovery, %server, "raised max_connections for the failover Job"),
             Err(error) => {
-                tracing::warn!(%cluster, recovery, %server, %error, "failed to raise max_connections for the failover Job")
+                tracing::warn!(recovery, %server, %error, "failed to raise max_connections for the failover Job")
             }
         }
     }

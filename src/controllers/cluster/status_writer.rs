@@ -159,7 +159,7 @@ impl StatusWriter {
             drop(writing);
             match result {
                 Err(error) if !error.is_not_found() => {
-                    tracing::warn!(cluster = %self.key, %error, "failed to write the MysqlCluster status; retrying");
+                    tracing::warn!(%error, "failed to write the MysqlCluster status; retrying");
                     sleep(RETRY).await;
                 }
                 _ => written = Some(wanted),
@@ -190,9 +190,6 @@ impl StatusWriter {
     }
 
     /// Writes the status if it differs from the stored one. Returns whether it wrote.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn write(&mut self, input: &StatusInput) -> Result<bool, CallError> {
         // A recovery writes its new epoch directly to the stored status, which makes the cached copy stale.
         let is_stale = |stored: &Stored| input.epoch() > stored.status.as_ref().and_then(|status| status.epoch);

@@ -124,7 +124,7 @@ async fn forward_objects(engine: Option<&Engine>, key: &ClusterKey, mut resource
 async fn view_changed(engine: &mut Option<Engine>, key: &ClusterKey) {
     let Some(running) = engine else { return std::future::pending().await };
     if running.view.changed().await.is_err() {
-        tracing::error!(cluster = %key, "the task that manages the cluster crashed; restarting it");
+        tracing::error!("the task that manages the cluster crashed; restarting it");
         *engine = None;
         tokio::time::sleep(ROUND).await;
     }

@@ -148,9 +148,6 @@ pub(crate) fn cluster_name(cluster: &MysqlCluster) -> String {
 }
 
 /// Validates a `MysqlCluster` and converts it to the engine's desired state.
-///
-/// # Errors
-/// [`Invalid`].
 pub(crate) fn validate(
     cluster: &MysqlCluster,
     secrets: &Secrets,

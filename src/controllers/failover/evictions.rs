@@ -60,10 +60,10 @@ pub(crate) async fn run(mut context: RouteContext) {
             match timeout(context.shared.leadership_left(), creation).await {
                 Ok(Ok(DeletionSwitchover::Over)) => handled_pod = Some(pod.clone()),
                 Ok(Ok(DeletionSwitchover::Created(name))) => {
-                    tracing::info!(cluster = %context.key, server = %primary, switchover = %name, "requested a switchover, because the pod of the primary is being deleted");
+                    tracing::info!(server = %primary, switchover = %name, "requested a switchover, because the pod of the primary is being deleted");
                 }
                 Ok(Err(error)) => {
-                    tracing::warn!(cluster = %context.key, server = %primary, %error, "failed to create a MysqlSwitchover for a primary whose pod is being deleted; retrying")
+                    tracing::warn!(server = %primary, %error, "failed to create a MysqlSwitchover for a primary whose pod is being deleted; retrying")
                 }
                 Ok(Ok(DeletionSwitchover::Open)) | Err(_) => {}
             }

@@ -39,7 +39,7 @@ impl GarbageCollector {
         let Some(desired) = &resources.desired else { return };
         let result = self.sweep(&resources.objects, &desired.policy.failover).await;
         if let Err(error) = &result {
-            tracing::warn!(cluster = %self.key, %error, "failed to update or delete finished failovers, switchovers and operations");
+            tracing::warn!(%error, "failed to update or delete finished failovers, switchovers and operations");
         }
         // Do not retry after a 4xx rejection, which the API server would only repeat.
         if result.as_ref().err().is_none_or(CallError::is_refusal) {

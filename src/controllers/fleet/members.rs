@@ -119,9 +119,6 @@ impl Members {
     }
 
     /// Lists every `MysqlCluster` of the namespace by name, including those outside this fleet.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn all(&self) -> Result<BTreeMap<String, Member>, CallError> {
         let member = |object: Summary| (object.name_any(), self.member(&object));
         Ok(within(LIST, "list the MysqlClusters", cache::list_as(&self.api, member)).await?.into_iter().collect())
@@ -257,9 +254,6 @@ impl Members {
     }
 
     /// Deletes a `MysqlCluster`, unless it has changed since it was read.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub async fn remove(&mut self, name: &str, existing: &Member) -> Result<(), CallError> {
         let (uid, resource_version) = existing.read.clone();
         let same = Preconditions { uid, resource_version };

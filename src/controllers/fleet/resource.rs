@@ -177,9 +177,6 @@ impl Fleet {
     }
 
     /// Returns the inventory source, with the credentials read from its Secret.
-    ///
-    /// # Errors
-    /// [`SecretError`].
     pub async fn source(&self, client: &Client) -> Result<Source, SecretError> {
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &self.key().namespace);
         let source = &self.object.spec.source;
@@ -293,9 +290,6 @@ impl Fleets {
 
     /// Writes the status of a fleet if it has changed. `found` is `None` while the inventory has not been read for the
     /// current spec.
-    ///
-    /// # Errors
-    /// [`CallError`].
     pub(crate) async fn write_status(&self, fleet: &Fleet, found: Option<&SyncResult>) -> Result<(), CallError> {
         let api: Api<cache::Trimmed<MysqlFleet>> =
             cache::lean(Api::namespaced(self.client.clone(), &fleet.key().namespace));

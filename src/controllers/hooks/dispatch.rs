@@ -131,7 +131,7 @@ impl Dispatch {
         if answered_at.elapsed() < extended(SILENCE).saturating_add(timeout) {
             self.running = Some((job, answered_at));
         } else {
-            tracing::warn!(cluster = %call.context.key, hook = call.hook.name, error, "lost the Job of a hook; running the hook again");
+            tracing::warn!(hook = call.hook.name, error, "lost the Job of a hook; running the hook again");
             self.losses += 1;
         }
     }

@@ -40,9 +40,6 @@ const POD_BACKOFF_S: i64 = 60;
 const SECRET: &str = "/secret";
 
 /// Reads the PodTemplate that the hook's `podTemplateName` names. Returns `None` if that field is not set.
-///
-/// # Errors
-/// [`CallError`].
 pub(crate) async fn template(
     client: &Client,
     key: &ClusterKey,

@@ -16,7 +16,7 @@ use crate::{
     },
     core::{
         failover::{hook, recovery::Recovery},
-        model::hook::Run,
+        model::{self, hook::Run},
     },
     engine::ports::Clock,
     k8s::{
@@ -104,7 +104,7 @@ impl Call<'_> {
     pub(super) fn log_start(&self, job: &str, message: &'static str) {
         let after_ms = u64::try_from(self.updated_at.elapsed().as_millis()).unwrap_or(u64::MAX);
         let (cluster, Run { hook, on }) = (&self.context.key, self.invocation.run);
-        tracing::info!(%cluster, recovery = self.recovery.record, hook, job, on = ?on, after_ms, "{message}");
+        tracing::info!(recovery = self.recovery.record, hook, job, on = ?on, after_ms, "{message}");
     }
 }
 
@@ -202,7 +202,7 @@ impl RunState {
         position: Position,
         updated_at: Instant,
     ) -> Self {
-        let is_early = self.ran.run.on == hook::Event::PostSwitchover
+        let is_early = self.ran.run.on == model::hook::Event::PostSwitchover
             && self.purpose == Purpose::Real
             && updated_at.elapsed() < REJOIN
             && is_rejoining(context, recovery);
@@ -258,7 +258,7 @@ impl RunState {
             && self.ended().is_none()
             && let Err(error) = call.jobs().delete(&call.context.key.namespace, &call.invocation.job()).await
         {
-            tracing::debug!(cluster = %call.context.key, hook = call.hook.name, %error, "failed to end the Job of a hook");
+            tracing::debug!(hook = call.hook.name, %error, "failed to end the Job of a hook");
         }
     }
 
@@ -280,7 +280,7 @@ impl RunState {
             Ok((outcome, uid)) => (Some(name), self.read_pod(call, outcome, uid.as_deref()).await),
             Err(error) if error.is_refusal() => (None, Outcome::Failed(jobs::explain(&error))),
             Err(error) => {
-                tracing::warn!(cluster = %key, recovery = call.recovery.record, hook = call.hook.name, %error, "failed to create or read the Job of a hook; retrying");
+                tracing::warn!(recovery = call.recovery.record, hook = call.hook.name, %error, "failed to create or read the Job of a hook; retrying");
                 (self.ran.job.clone(), Outcome::Pending)
             }
         }
@@ -395,7 +395,7 @@ mod tests {
             (late(), pod(None), "too late"),
             (late(), pod(Some("no such host")), "no such host (too late)"),
         ] {
-            let run = Run { hook: "ask".to_owned(), on: hook::Event::PreFailover };
+            let run = Run { hook: "ask".to_owned(), on: model::hook::Event::PreFailover };
             let mut state = RunState::new(HookRunState::fresh(run), Purpose::Real, 0, true);
             state.refine(job.clone(), true, ready(pod.clone())).await;
             let refused = ready(Some(Err("exceeded quota".to_owned())));

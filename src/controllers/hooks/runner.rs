@@ -25,7 +25,7 @@ use crate::{
             hook,
             recovery::{Phase, Recovery, blocked_reason},
         },
-        model::hook::Run,
+        model::{self, hook::Run},
     },
     engine::ports::JournalError,
     k8s::jobs::Outcome,
@@ -126,12 +126,12 @@ impl HookRunner {
     /// run if the veto has changed, or if they may have to undo another `PreFailover` hook.
     fn skip_repeated_messages(&mut self, recovery: &Recovery) {
         let Some(veto) = &self.earlier_veto else { return };
-        let started = self.runs.iter().filter(|it| it.ran.run.on == hook::Event::PreFailover && it.is_committed());
+        let started = self.runs.iter().filter(|it| it.ran.run.on == model::hook::Event::PreFailover && it.is_committed());
         let is_same = recovery.phase == Phase::Refused && recovery.message == *veto && started.count() <= 1;
         for state in self.runs.iter_mut().filter(|state| !state.is_committed() && state.ended().is_none()) {
             let on = state.ran.run.on;
             let repeats =
-                on == hook::Event::OnFailureDetection || on == hook::Event::PostUnsuccessfulFailover && is_same;
+                on == model::hook::Event::OnFailureDetection || on == hook::Event::PostUnsuccessfulFailover && is_same;
             if repeats && lock(&self.context.attempts).succeeded.contains(&state.ran.run) {
                 (state.ran.outcome, state.ran.said) = (Outcome::Succeeded, Some(REPORTED.to_owned()));
             }
@@ -190,7 +190,7 @@ impl HookRunner {
         match written {
             Ok(()) => all,
             Err(JournalError::Unavailable(error)) => {
-                tracing::warn!(cluster = %self.context.key, recovery = recovery.record, %error, "failed to persist the results of hooks; retrying");
+                tracing::warn!(recovery = recovery.record, %error, "failed to persist the results of hooks; retrying");
                 false
             }
             Err(_) => true,

@@ -42,7 +42,7 @@ pub(super) async fn status(shared: &Shared, cluster: &mut Cluster, status: Mysql
         && old.name != new.name
     {
         let (changed, new_pods) = (spec::differences(old, new).join(", "), old.pod_hash != new.pod_hash);
-        tracing::info!(cluster = %cluster.key, revision = new.name, changed, new_pods, "the instances have a new revision");
+        tracing::info!(revision = new.name, changed, new_pods, "the instances have a new revision");
     }
     let before = cluster.rollout.problem.as_ref().map(|problem| &problem.reason);
     if let Some(problem) = rollout.problem.as_ref().filter(|problem| Some(&problem.reason) != before) {

@@ -115,15 +115,15 @@ impl InstanceController {
                 if known { BLOCKED } else { BUSY }
             }
             Err(Failure::Conflict(error)) => {
-                tracing::debug!(cluster = %self.key, error, "another writer was faster; reconciling the instances again");
+                tracing::debug!(error, "another writer was faster; reconciling the instances again");
                 BUSY
             }
             Err(Failure::Transient(error)) => {
-                tracing::debug!(cluster = %self.key, error, "failed to reconcile the instances; retrying");
+                tracing::debug!(error, "failed to reconcile the instances; retrying");
                 if self.feedback.failing_since.get_or_insert_with(Instant::now).elapsed() < TRANSIENT_LIMIT {
                     return BUSY;
                 }
-                tracing::warn!(cluster = %self.key, error, "the reconciliation of the instances keeps failing");
+                tracing::warn!(error, "the reconciliation of the instances keeps failing");
                 self.feedback.failure = Some(Problem::new(Cause::RequestRejected, error));
                 IDLE
             }

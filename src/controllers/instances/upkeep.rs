@@ -57,18 +57,18 @@ impl Upkeep {
     ) -> Result<(), Failure> {
         let key = &executor.cluster.key;
         if let Err(error) = Box::pin(rewind::record_all(executor)).await {
-            tracing::debug!(cluster = %key, %error, "failed to record a rewind");
+            tracing::debug!(%error, "failed to record a rewind");
         }
         let labeled = role_labels::update(executor).await;
         self.label_refusal = labeled.err().filter(CallError::is_forbidden).map(|error| error.to_string());
         self.repairs.publish(executor);
         if let Err(error) = Box::pin(self.healing.advance(executor)).await {
-            tracing::debug!(cluster = %key, %error, "failed to end the failover cooldown");
+            tracing::debug!(%error, "failed to end the failover cooldown");
         }
         if self.renewed_at.elapsed() >= RENEWAL {
             self.renewed_at = Instant::now();
             if let Err(error) = Box::pin(restore::renew(executor)).await {
-                tracing::debug!(cluster = %key, %error, "failed to renew the credentials of the restore");
+                tracing::debug!(%error, "failed to renew the credentials of the restore");
             }
         }
         // Repairs also run during a recovery, which may be waiting for a server on which Baton cannot log in.

@@ -312,7 +312,7 @@ async fn maintain(
             if let Some(assignment) = lasting.as_ref().filter(|_| lasting != stored && context.shared.leads()) {
                 let objects = Objects { shared: &context.shared, key: &context.key, uid: &desired.uid };
                 if let Err(Problem { message, .. }) = Box::pin(objects.store(assignment)).await {
-                    tracing::warn!(cluster = %context.key, error = message, "failed to store the primary for new pods of the proxy; retrying");
+                    tracing::warn!(error = message, "failed to store the primary for new pods of the proxy; retrying");
                 }
                 stored = lasting;
             }
@@ -364,7 +364,7 @@ async fn write_condition(context: &RouteContext, condition: Option<Result<String
     let api = stored_cluster::clusters(&context.shared.low_priority_client, &context.key.namespace);
     let written = Box::pin(status::update(&api, &context.key.name, CALL, change)).await.map_err(CallError::from);
     if let Err(error) = &written {
-        tracing::warn!(cluster = %context.key, %error, "failed to write the condition of the proxy; retrying");
+        tracing::warn!(%error, "failed to write the condition of the proxy; retrying");
         sleep(RETRY).await;
     }
     written.is_ok()

@@ -53,7 +53,7 @@ impl Recorded {
                 let api = Api::namespaced(context.shared.low_priority_client.clone(), &context.key.namespace);
                 match Box::pin(write(&api, &name, &counts)).await {
                     Err(error) if !error.is_not_found() => {
-                        tracing::warn!(cluster = %context.key, record = name, %error, "failed to record the connections of the proxy; retrying");
+                        tracing::warn!(record = name, %error, "failed to record the connections of the proxy; retrying");
                     }
                     _ => drop((self.written.insert(epoch, counts), self.ended.insert(epoch, Instant::now()))),
                 }

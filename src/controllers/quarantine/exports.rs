@@ -186,7 +186,7 @@ async fn progress(
             key.namespace, export.job
         )),
         Err(error) => {
-            tracing::warn!(cluster = %key, server = %one.server, %error, "failed to create or read the Job that exports errant transactions; retrying");
+            tracing::warn!(server = %one.server, %error, "failed to create or read the Job that exports errant transactions; retrying");
             Progress::Failed(error.to_string())
         }
     }

@@ -30,9 +30,6 @@ impl RouteSecret {
     }
 
     /// Reads the Secret `name`. Returns the cached copy if the API server is slow or unavailable.
-    ///
-    /// # Errors
-    /// [`SecretError`].
     pub(crate) async fn read(&mut self, name: &str) -> Result<Loaded, SecretError> {
         let cached = self.cached.take().filter(|cached| cached.name() == name);
         let loaded = match cached {

@@ -293,7 +293,7 @@ impl Routing {
         }
         // A failover does not depend on this. A Job may lack the permission, and the operator repeats it.
         if let Err(error) = Box::pin(self.select(&mut published, Selector::Nothing)).await {
-            tracing::warn!(cluster = %self.key, %error, "failed to remove the proxies from the Service");
+            tracing::warn!(%error, "failed to remove the proxies from the Service");
         }
         refused.map_or(Ok(true), Err)
     }

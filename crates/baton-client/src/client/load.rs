@@ -32,9 +32,6 @@ pub enum LoadError {
 
 /// Loads the default kubeconfig, or else the in-cluster configuration. The in-cluster configuration never uses a proxy,
 /// so that an `HTTPS_PROXY` meant for other traffic cannot cut the operator off from its API server.
-///
-/// # Errors
-/// [`LoadError`].
 pub async fn infer() -> Result<Config, LoadError> {
     let mut config = match from_kubeconfig(None, None).await {
         Err(LoadError::Kubeconfig(error)) => Config::incluster().map_err(|in_cluster| LoadError::NotFound {
@@ -48,9 +45,6 @@ pub async fn infer() -> Result<Config, LoadError> {
 }
 
 /// Loads a context of a kubeconfig. The defaults are `KUBECONFIG` or `~/.kube/config`, and the current context.
-///
-/// # Errors
-/// [`LoadError`].
 pub async fn from_kubeconfig(path: Option<&Path>, context: Option<&str>) -> Result<Config, LoadError> {
     let file = path.map_or_else(read_default, Kubeconfig::read_from)?;
     let name = context.or(file.current_context.as_deref()).ok_or(KubeconfigError::CurrentContextNotSet)?;

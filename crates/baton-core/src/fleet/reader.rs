@@ -84,9 +84,6 @@ impl Reader {
     }
 
     /// Adds a row of column names and values. NULL is an empty value.
-    ///
-    /// # Errors
-    /// [`TooManyRows`].
     pub fn add(&mut self, cells: &[(String, String)]) -> Result<(), TooManyRows> {
         self.count_row()?;
         let cells: Vec<_> = cells.iter().map(|(column, value)| (row::column(column), value.as_str())).collect();
@@ -115,9 +112,6 @@ impl Reader {
     }
 
     /// Counts a row that the source could not split into columns. `why` continues the sentence "row 3 ...".
-    ///
-    /// # Errors
-    /// [`TooManyRows`].
     pub fn reject(&mut self, why: &str) -> Result<(), TooManyRows> {
         self.count_row()?;
         self.problems.push(format!("row {} {why}", self.rows));

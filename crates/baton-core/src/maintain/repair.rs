@@ -11,13 +11,13 @@ pub mod attempts;
 use std::collections::BTreeMap;
 
 use super::{
-    housekeeping::{PlannedAction, may_be_replaced},
+    housekeeping::may_be_replaced,
     relocation::{obstacle, only_channel, toward},
 };
 use crate::{
     failover::recovery::Recovery,
     model::{
-        action::Action,
+        action::{Action, PlannedAction},
         id::ServerAddr,
         observation::{Channel, Observation, Receiver},
         pods::misses,

@@ -153,9 +153,9 @@ impl<W: ClusterPorts> Cluster<W> {
         self.assign_job(&mut machine, "");
         let (analysis, server, epoch) = (analysis.code.name(), &analysis.server, epoch.0);
         if machine.record().cause.reopens() {
-            tracing::warn!(cluster = %self.key, epoch, analysis, %server, "making the read-only primary writable");
+            tracing::warn!(epoch, analysis, %server, "making the read-only primary writable");
         } else {
-            tracing::warn!(cluster = %self.key, epoch, analysis, %server, "starting an automatic failover");
+            tracing::warn!(epoch, analysis, %server, "starting an automatic failover");
         }
         self.launch(machine);
     }
@@ -182,7 +182,7 @@ impl<W: ClusterPorts> Cluster<W> {
                 self.recovery.confirmation.reset();
             }
             Err(error) => {
-                tracing::warn!(cluster = %self.key, %error, "failed to start the recovery");
+                tracing::warn!(%error, "failed to start the recovery");
                 self.requests.ended(&record, self.ports.now());
             }
         }
@@ -195,7 +195,7 @@ impl<W: ClusterPorts> Cluster<W> {
             Ok(record) => self.claimed(since, *record),
             Err(error) => {
                 self.recovery.not_before = now.plus_ms(GAP_MS);
-                tracing::warn!(cluster = %self.key, %error, "failed to take over the unfinished recovery; retrying");
+                tracing::warn!(%error, "failed to take over the unfinished recovery; retrying");
             }
         }
     }
@@ -215,7 +215,6 @@ impl<W: ClusterPorts> Cluster<W> {
             return;
         }
         tracing::warn!(
-            cluster = %self.key,
             epoch = record.epoch.0,
             recovery = record.record,
             cause = record.cause.analysis,
@@ -261,7 +260,7 @@ impl<W: ClusterPorts> Cluster<W> {
         if let Event::Acted(addr, result) = &event {
             match result {
                 Ok(seen) => self.apply_probe(addr, Ok(seen.clone())),
-                Err(error) => tracing::warn!(cluster = %self.key, server = %addr, %error, "recovery step failed"),
+                Err(error) => tracing::warn!(server = %addr, %error, "recovery step failed"),
             }
         }
         if event != Event::Begun(Ok(())) {
@@ -280,7 +279,6 @@ impl<W: ClusterPorts> Cluster<W> {
 
     pub(super) fn stop_recovery(&mut self) {
         tracing::warn!(
-            cluster = %self.key,
             "stopped executing the recovery: the Lease may have expired, or the MysqlFailover was taken over or deleted"
         );
         let now = self.ports.now();
@@ -352,7 +350,6 @@ impl<W: ClusterPorts> Cluster<W> {
             return self.refuse_taken(Request { problem, ..request }, record.message);
         }
         tracing::warn!(
-            cluster = %self.key,
             recovery = record.record,
             error = record.message,
             "failed to start the recovery: the API server forbids creating its MysqlFailover"

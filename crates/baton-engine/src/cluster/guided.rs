@@ -63,7 +63,6 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         let record = machine.record();
         tracing::warn!(
-            cluster = %self.key,
             epoch = record.epoch.0,
             recovery = record.record,
             supersedes = self.recovery.superseded.as_deref(),
@@ -87,7 +86,7 @@ impl<W: ClusterPorts> Cluster<W> {
             Ok(record) => {
                 self.recovery.superseded.take_if(|name| *name == record.record && record.phase.finished());
             }
-            Err(error) => tracing::warn!(cluster = %self.key, %error, "failed to end the superseded MysqlFailover"),
+            Err(error) => tracing::warn!(%error, "failed to end the superseded MysqlFailover"),
         }
     }
 }

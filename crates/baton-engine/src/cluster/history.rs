@@ -174,7 +174,7 @@ impl<W: ClusterPorts> Cluster<W> {
             }
             Err(error) => {
                 self.recovery.not_before = now.plus_ms(GAP_MS);
-                tracing::warn!(cluster = %self.key, %error, "failed to read the cluster's MysqlFailovers; retrying");
+                tracing::warn!(%error, "failed to read the cluster's MysqlFailovers; retrying");
             }
         }
     }

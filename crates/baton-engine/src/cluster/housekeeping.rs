@@ -195,7 +195,6 @@ impl<W: ClusterPorts> Cluster<W> {
             if free && self.is_free(&planned.server, now) {
                 if self.actions.repairs.tried(now, &planned.server) {
                     tracing::warn!(
-                        cluster = %self.key,
                         server = %planned.server,
                         "starting the last attempt to repair the replica before repairs back off"
                     );
@@ -249,7 +248,6 @@ impl<W: ClusterPorts> Cluster<W> {
         let backoff = Backoff::after(&action);
         self.actions.busy.insert(server.clone(), now.plus_ms(ACTION_TIMEOUT_MS.saturating_add(ACTION_RETRY_MS)));
         tracing::info!(
-            cluster = %self.key,
             server = %server,
             action = action.name(),
             reason,
@@ -301,7 +299,6 @@ impl<W: ClusterPorts> Cluster<W> {
         match result {
             Ok(seen) => self.apply_probe(addr, Ok(seen)),
             Err(error) => tracing::warn!(
-                cluster = %self.key,
                 server = %addr,
                 action = backoff.action,
                 %error,

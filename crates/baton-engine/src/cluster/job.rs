@@ -120,7 +120,6 @@ impl<W: ClusterPorts> Cluster<W> {
 
     fn forget_deleted_recovery(&mut self, record: &str) {
         tracing::warn!(
-            cluster = %self.key,
             recovery = record,
             "the MysqlFailover of an unfinished recovery was deleted; evaluating the cluster again"
         );
@@ -165,7 +164,6 @@ impl<W: ClusterPorts> Cluster<W> {
             match ports.history().await {
                 Ok(read) if matches!(error, JournalError::Lost(_)) || is_listed(&record, &read) => {
                     tracing::warn!(
-                        cluster = %key,
                         recovery = record,
                         %error,
                         "failed to take over the unfinished recovery"
@@ -187,7 +185,7 @@ impl<W: ClusterPorts> Cluster<W> {
     /// leader waits `MISSING_RECORD_MS` before taking it back.
     pub(super) fn delegated_to_job(&mut self, record: &Recovery) {
         let name = record.job.as_ref().map(|job| job.name.clone()).unwrap_or_default();
-        tracing::info!(cluster = %self.key, recovery = record.record, job = name, "delegated the recovery to a Job");
+        tracing::info!(recovery = record.record, job = name, "delegated the recovery to a Job");
         self.history.unfinished = Some(record.record.clone());
         self.history.hold =
             Some(JobReservation { version: String::new(), patience_ms: MISSING_RECORD_MS, reason: String::new() });

@@ -33,7 +33,6 @@ impl<W: ClusterPorts> Cluster<W> {
                 None => {
                     if !matches!(self.recovery.permit, PermitState::Waiting) {
                         tracing::warn!(
-                            cluster = %self.key,
                             analysis = analysis.code.name(),
                             server = %analysis.server,
                             "recovery is queued: too many other clusters are being recovered"

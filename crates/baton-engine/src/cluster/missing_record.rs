@@ -83,7 +83,6 @@ impl<W: ClusterPorts> Cluster<W> {
             .filter(|interrupted| leads && interrupted.record == record && interrupted.epoch >= newest);
         let Some(halfway) = interrupted.and_then(|interrupted| interrupted.halfway.clone()) else { return false };
         tracing::warn!(
-            cluster = %self.key,
             recovery = record,
             "recreating the deleted MysqlFailover, because its recovery is too far along to be abandoned"
         );

@@ -135,7 +135,6 @@ impl<W: ClusterPorts> Cluster<W> {
                     self.operations.ended.insert(task.report().uid);
                 }
                 tracing::warn!(
-                    cluster = %self.key,
                     operation = task.report().name,
                     %error,
                     "did not start the MysqlOperation: failed to write its status"
@@ -144,7 +143,6 @@ impl<W: ClusterPorts> Cluster<W> {
             Some(Exit::Finished(task)) => {
                 let report = task.report();
                 tracing::info!(
-                    cluster = %self.key,
                     operation = report.name,
                     phase = ?report.phase,
                     detail = report.message,

@@ -144,7 +144,6 @@ impl<W: ClusterPorts> Cluster<W> {
     fn begin_relocation(&mut self, relocation: RelocationRun) {
         let record = relocation.record();
         tracing::warn!(
-            cluster = %self.key,
             recovery = record.record,
             analysis = record.cause.analysis,
             server = %record.old_primary,
@@ -187,7 +186,6 @@ impl<W: ClusterPorts> Cluster<W> {
         match self.relocations.driver.persisted(now, write, result) {
             Some(Exit::NotStarted(mut relocation, JournalError::Vetoed(reason))) => {
                 tracing::warn!(
-                    cluster = %self.key,
                     recovery = relocation.record().record,
                     reason,
                     "a hook vetoed the relocation of replicas"
@@ -209,7 +207,7 @@ impl<W: ClusterPorts> Cluster<W> {
 
     fn relocation_failed(&mut self, now: Mono, error: &JournalError) {
         self.relocations.driver.back_off(now);
-        tracing::warn!(cluster = %self.key, %error, "failed to start or resume the relocation of replicas; retrying");
+        tracing::warn!(%error, "failed to start or resume the relocation of replicas; retrying");
     }
 
     fn relocation_ended(&mut self, now: Mono, record: &Recovery) {

@@ -143,7 +143,6 @@ impl<W: ClusterPorts> Cluster<W> {
             Ok(checked) => checked,
             Err(error) => {
                 tracing::warn!(
-                    cluster = %self.key,
                     switchover = name,
                     %error,
                     "failed to persist the checks of the switchover; retrying"
@@ -154,7 +153,6 @@ impl<W: ClusterPorts> Cluster<W> {
         };
         if checked.waits {
             tracing::info!(
-                cluster = %self.key,
                 switchover = name,
                 reason = checked.objections(),
                 "switchover is waiting for its checks to pass"
@@ -165,7 +163,6 @@ impl<W: ClusterPorts> Cluster<W> {
         match (checked.servers(), options) {
             (Some((from, to)), Some(options)) => {
                 tracing::warn!(
-                    cluster = %self.key,
                     switchover = name,
                     %from,
                     %to,
@@ -174,11 +171,11 @@ impl<W: ClusterPorts> Cluster<W> {
                 self.start_switchover(now, request, (from, to), options);
             }
             (Some((_, to)), None) => {
-                tracing::info!(cluster = %self.key, switchover = name, %to, "switchover dry run passed all checks");
+                tracing::info!(switchover = name, %to, "switchover dry run passed all checks");
             }
             (None, _) => {
                 let reason = checked.objections();
-                tracing::warn!(cluster = %self.key, switchover = name, reason, "refused the switchover");
+                tracing::warn!(switchover = name, reason, "refused the switchover");
             }
         }
     }
@@ -263,7 +260,6 @@ impl<W: ClusterPorts> Cluster<W> {
         match result {
             Ok(()) => {
                 tracing::warn!(
-                    cluster = %self.key,
                     recovery = record,
                     reason,
                     "refused the failover or switchover request"
@@ -271,7 +267,6 @@ impl<W: ClusterPorts> Cluster<W> {
             }
             Err(error) => {
                 tracing::warn!(
-                    cluster = %self.key,
                     recovery = record,
                     %error,
                     "failed to persist the refusal of the request; retrying"

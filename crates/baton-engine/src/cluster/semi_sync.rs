@@ -117,7 +117,6 @@ impl<W: ClusterPorts> Cluster<W> {
                 self.snapshot.ledger.written = None;
                 self.semi_sync.retry_at = self.ports.now().plus_ms(RETRY_MS);
                 tracing::warn!(
-                    cluster = %self.key,
                     %error,
                     "failed to persist the semi-sync replicas in status.semiSync"
                 );

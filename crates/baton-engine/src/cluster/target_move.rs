@@ -61,7 +61,6 @@ impl<W: ClusterPorts> Cluster<W> {
             return None;
         }
         tracing::info!(
-            cluster = %self.key,
             switchover = name,
             server = %to,
             "making the switchover target a direct replica of the primary"

@@ -53,7 +53,7 @@ impl<P: RebuildPort> Controller<P> {
                     && let Err(error) = self.ports.persist_possibly_confirmed(&entry.server, record, reason).await
                 {
                     tracing::warn!(
-                        cluster = %self.key, server = %entry.server, %error,
+                        server = %entry.server, %error,
                         "failed to persist that errant transactions may have been confirmed"
                     );
                 }
@@ -155,7 +155,7 @@ impl<P: RebuildPort> Controller<P> {
             // The status write may have been applied anyway. In that case the leader that tracks the rebuild finds that
             // no clone started.
             Err(error) => {
-                tracing::warn!(cluster = %self.key, server = %addr, %error, "failed to persist the rebuild state");
+                tracing::warn!(server = %addr, %error, "failed to persist the rebuild state");
                 return;
             }
         }
@@ -195,7 +195,7 @@ impl<P: RebuildPort> Controller<P> {
             self.leader_until().ok_or_else(|| waits("the operator lost leadership before the clone started"))?;
         let (key, server, donor) = (&self.key, addr, &plan.donor);
         tracing::warn!(
-            cluster = %key, server = %server, donor = %donor, extra = %plan.extra,
+            server = %server, donor = %donor, extra = %plan.extra,
             "overwriting the server with a clone of the donor; its errant transactions are exported"
         );
         let budget_ms = pass.spec().policy.failover.rebuild_timeout_ms.saturating_add(CLONE_GRACE_MS);

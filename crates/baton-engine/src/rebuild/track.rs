@@ -153,7 +153,7 @@ impl<P: RebuildPort> Controller<P> {
     fn take_clone_result(&mut self, addr: &ServerAddr) -> Option<Result<(), CloneError>> {
         let result = (&mut self.clone.as_mut()?.result).now_or_never()?;
         if let Err(error) = &result {
-            tracing::info!(cluster = %self.key, server = %addr, %error, "clone statement ended with an error");
+            tracing::info!(server = %addr, %error, "clone statement ended with an error");
         }
         self.clone.take().filter(|clone| clone.server == *addr).map(|_| result)
     }
@@ -172,7 +172,7 @@ impl<P: RebuildPort> Controller<P> {
 
     async fn report_unreachable(&self, tracked: &Tracked<'_, P>, error: &str, tracking: &mut Tracking) {
         let addr = tracked.addr;
-        tracing::debug!(cluster = %self.key, server = %addr, error, "failed to probe the server that is being rebuilt");
+        tracing::debug!(server = %addr, error, "failed to probe the server that is being rebuilt");
         let since = *tracking.unreachable_since.get_or_insert(self.ports.now());
         if self.elapsed_ms(since) >= REPORT_AFTER_MS && tracked.rebuild.state == State::Running {
             self.report(tracked, State::Running, UNREACHABLE.to_owned()).await;
@@ -337,7 +337,7 @@ impl<P: RebuildPort> Controller<P> {
             let refusal = Refusal::Waits(format!("the clone did not start; the data on {addr} is unchanged"));
             return self.persist_refusal(addr, Some(tracked.rebuild), &refusal).await;
         };
-        tracing::warn!(cluster = %self.key, server = %addr, reason, "rebuild failed");
+        tracing::warn!(server = %addr, reason, "rebuild failed");
         self.report(tracked, State::Failed, reason).await;
     }
 
@@ -357,9 +357,9 @@ impl<P: RebuildPort> Controller<P> {
         if !self.is_leader() {
             return;
         }
-        tracing::warn!(cluster = %self.key, server = %addr, "clone has stalled for failover.rebuildTimeout; killing it");
+        tracing::warn!(server = %addr, "clone has stalled for failover.rebuildTimeout; killing it");
         if let Err(error) = self.ports.kill_clone(session, id).await {
-            tracing::warn!(cluster = %self.key, server = %addr, %error, "failed to kill the clone");
+            tracing::warn!(server = %addr, %error, "failed to kill the clone");
         }
     }
 
@@ -393,7 +393,7 @@ impl<P: RebuildPort> Controller<P> {
             drop(self.act(tracked, Action::SetReadOnly).await);
         } else if self.persist(addr, Some(tracked.rebuild), None).await {
             let donor = tracked.rebuild.donor.as_ref().map(ToString::to_string).unwrap_or_default();
-            tracing::info!(cluster = %key, server = %addr, donor, "rebuild completed; the server is replicating");
+            tracing::info!(server = %addr, donor, "rebuild completed; the server is replicating");
         }
     }
 
@@ -411,7 +411,7 @@ impl<P: RebuildPort> Controller<P> {
         let (addr, uuid) = (tracked.addr, tracked.rebuild.uuid.as_deref().unwrap_or_default());
         let result = self.ports.restore_super_read_only(session, uuid).await;
         if let Err(error) = &result {
-            tracing::warn!(cluster = %self.key, server = %addr, %error, "failed to restore super_read_only");
+            tracing::warn!(server = %addr, %error, "failed to restore super_read_only");
         }
         result.is_ok()
     }
@@ -423,10 +423,10 @@ impl<P: RebuildPort> Controller<P> {
             return Ok(());
         }
         let (addr, name) = (tracked.addr, action.name());
-        tracing::info!(cluster = %self.key, server = %addr, action = name, "executing a rebuild action");
+        tracing::info!(server = %addr, action = name, "executing a rebuild action");
         let result = Box::pin(self.ports.act(addr, action, ACTION_MS)).await;
         result.map(drop).map_err(|error| {
-            tracing::warn!(cluster = %self.key, server = %addr, action = name, %error, "rebuild action failed");
+            tracing::warn!(server = %addr, action = name, %error, "rebuild action failed");
             error.to_string()
         })
     }

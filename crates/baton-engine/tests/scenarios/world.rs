@@ -7,7 +7,7 @@ use baton_core::{
             BinlogFormat, Channel, Commits, EventName, Facts, Failure, FailureKind, FilterKind, GtidMode, Lock, Login,
             Receiver, SemiSyncSource, ThreadError,
         },
-        policy::{Detection, Mode, Policy, Tier},
+        policy::{Detection, Mode, Policy, Tier, patterns::Compiler},
         snapshot::Snapshot,
         time::Mono,
         version::Version,
@@ -51,7 +51,9 @@ fn policy_of(scenario: &Scenario) -> Policy {
             ("tier", "relaxed") => policy.detection = Detection::of(Tier::Relaxed, None, false),
             ("stalled", "detectonly") => policy.failover.stalled = Mode::DetectOnly,
             ("replicationaccount", "none") => policy.replication_account = false,
-            ("ignore", name) => policy.discovery.ignore.push(format!("^{name}:").parse().unwrap()),
+            ("ignore", name) => {
+                policy.discovery.ignore.push(Compiler::default().compile(&format!("^{name}:")).unwrap())
+            }
             ("maxlag", seconds) => policy.promotion.max_lag_s = seconds.parse().ok(),
             ("canary", value) => policy.detection.write_canary = yes(value),
             ("repair", "replicas") => policy.repair_replicas = true,

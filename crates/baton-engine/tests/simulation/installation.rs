@@ -2,7 +2,7 @@
 
 use baton_core::model::{
     observation::{FilterKind, Filters},
-    policy::Policy,
+    policy::{Policy, patterns::Compiler},
 };
 
 use super::{
@@ -67,7 +67,7 @@ fn relay_log_loss(random: &mut Random, replicas: usize) -> Vec<Fault> {
 /// Adds an outside feed. Either Baton can recreate its channel, or the user has prepared a stopped channel on every
 /// replica.
 fn add_feed(random: &mut Random, fleet: &mut Fleet, policy: &mut Policy) {
-    policy.discovery.ignore.push(format!("^{}$", feed::source()).parse().unwrap());
+    policy.discovery.ignore.push(Compiler::default().compile(&format!("^{}$", feed::source())).unwrap());
     let portable = random.chance(70);
     fleet.upstream = Some(feed::Upstream { portable, ..feed::Upstream::default() });
     if !portable {

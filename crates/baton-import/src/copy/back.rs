@@ -119,9 +119,6 @@ async fn only(connection: &mut Connection, database: &str) -> Result<Selection> 
 
 /// Removes the tables of an unfinished copy from the primary, and returns true. If a swap has begun, it only gives the
 /// application its keys and triggers back, leaves the journal for the next Job, and returns false.
-///
-/// # Errors
-/// A statement fails.
 pub async fn clean_up(primary: &Source) -> Result<bool> {
     let mut primary = connect(primary, true).await?;
     let Some((mut staged, swap)) = read_journal(&mut primary).await? else {

@@ -97,9 +97,6 @@ impl Source {
     }
 
     /// Asks for all transactions that are not in `have`.
-    ///
-    /// # Errors
-    /// The request fails.
     pub async fn follow(self, have: &GtidSet) -> Result<Follower, SessionError> {
         let follower = self.follower(have).await;
         self.session.close().await;
@@ -107,9 +104,6 @@ impl Source {
     }
 
     /// Like [`Source::follow`], and keeps this session.
-    ///
-    /// # Errors
-    /// The request fails.
     pub async fn follower(&self, have: &GtidSet) -> Result<Follower, SessionError> {
         let text = have.to_string();
         let have = sids(&text)?;

@@ -57,18 +57,12 @@ impl<W: Write> Merger<W> {
     }
 
     /// Writes bytes between two transactions.
-    ///
-    /// # Errors
-    /// The write fails.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.close()?;
         self.output.write_all(bytes)
     }
 
     /// Adds an event.
-    ///
-    /// # Errors
-    /// The write fails.
     pub fn push(&mut self, event: TransactionEvent) -> io::Result<()> {
         let code = event.bytes.get(KIND_AT).copied().unwrap_or_default();
         // An applier needs no statement for its rows, and BLACKHOLE finds no row to change while it has one.
@@ -121,9 +115,6 @@ impl<W: Write> Merger<W> {
     }
 
     /// Completes the file, and returns the groups with more than one transaction.
-    ///
-    /// # Errors
-    /// The write fails.
     pub fn finish(mut self) -> io::Result<Vec<Group>> {
         self.close()?;
         self.output.flush()?;

@@ -224,7 +224,7 @@ impl Surveyor {
     async fn try_accounts(&mut self, session: &Session, options: &Options) {
         let discovered = self.checker.servers.as_ref().and_then(|servers| servers.inventory().replica_account());
         let discovered =
-            discovered.filter(|discovered| options.replication.as_ref().is_none_or(|secret| !secret.is(discovered)));
+            discovered.filter(|discovered| options.replication.as_ref().is_none_or(|secret| *secret != **discovered));
         let accounts = [(options.replication.clone(), true), (discovered.as_deref().cloned(), false)];
         let mut retries = Vec::new();
         for (account, from_secret) in accounts {

@@ -49,7 +49,7 @@ impl Event for HookEnded<'_> {
 
 #[cfg(test)]
 mod tests {
-    use baton_core::failover::hook;
+    use baton_core::model::hook;
 
     use super::*;
 

@@ -89,7 +89,7 @@ impl ConflictLog {
                 metrics.condition(cluster, condition, Some(value));
             }
         } else if self.0.is_some() {
-            tracing::info!(%cluster, "the conflict with another MysqlCluster has ended");
+            tracing::info!("the conflict with another MysqlCluster has ended");
             metrics.condition(cluster, "Stalled", Some(false));
         }
         self.0.clone_from(&problem);

@@ -307,7 +307,7 @@ impl StatusReporter {
             Ok(()) => self.failed = None,
             Err(problem) => {
                 if self.failed.as_ref().is_none_or(|(before, _)| *before != problem) {
-                    tracing::warn!(cluster = %self.key, error = %problem.message, "failed to update the primary Service; retrying");
+                    tracing::warn!(error = %problem.message, "failed to update the primary Service; retrying");
                 }
                 self.failed = Some((problem, Instant::now()));
             }
@@ -368,7 +368,7 @@ impl StatusReporter {
         match switchovers.follow(&now.switchovers, &now.records, primary).await {
             Ok(()) => self.synced = Some(now.clone()),
             Err(error) => {
-                tracing::warn!(cluster = %self.key, %error, "failed to update the status of a MysqlSwitchover; retrying");
+                tracing::warn!(%error, "failed to update the status of a MysqlSwitchover; retrying");
                 return false;
             }
         }

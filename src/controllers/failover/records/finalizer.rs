@@ -116,7 +116,7 @@ impl Records {
             return None;
         }
         let failed = |error: &CallError| {
-            tracing::debug!(cluster = %self.key, %error, "failed to update the recovery finalizer; will retry");
+            tracing::debug!(%error, "failed to update the recovery finalizer; will retry");
         };
         set(api, meta, wanted, self.budget).await.inspect_err(failed).ok().flatten()
     }

@@ -112,9 +112,6 @@ impl Records {
     /// Sets `acknowledged: Possible` for a quarantined server, meaning that clients may have seen its errant
     /// transactions commit. Later leaders keep that value. Does nothing if the server has no entry for the failover
     /// `record`.
-    ///
-    /// # Errors
-    /// [`JournalError`].
     pub(crate) async fn mark_possibly_confirmed(
         &self,
         addr: &ServerAddr,

@@ -107,7 +107,7 @@ async fn run(shared: Shared, key: ClusterKey, reconciled: watch::Receiver<Option
         let addresses = suspects(&latest.facts, engine.as_deref());
         let requests = addresses.iter().map(|addr| Box::pin(advise(&shared, &key, &latest, addr, has_just_recovered)));
         for error in join_all(Vec::from_iter(requests)).await.into_iter().filter_map(Result::err) {
-            tracing::debug!(cluster = %key, error, "failed to advise an old primary");
+            tracing::debug!(error, "failed to advise an old primary");
         }
     }
 }

@@ -22,9 +22,6 @@ use crate::{
 
 /// Deletes each EndpointSlice that the `MysqlCluster` with this `key` and `uid` owns and that belongs to none of the
 /// Services in `configs`, and each that was restored from a backup. Returns the number of deleted slices.
-///
-/// # Errors
-/// [`CallError`].
 pub async fn remove(
     client: &Client,
     key: &ClusterKey,

@@ -86,9 +86,6 @@ impl Staged {
 
     /// Finishes [`Self::publish`] on the server that is the primary now. Returns `None` if that server lacks the restored
     /// tables, and the tables in use are as they were. After an error, the call can be repeated.
-    ///
-    /// # Errors
-    /// A statement fails.
     pub async fn complete(&mut self, primary: &Source) -> Result<Option<Report>> {
         let Some(swap) = &self.swap else { return Ok(None) };
         let mut primary = connect(primary, self.is_strict).await?;
