@@ -23,7 +23,7 @@ use kube::{
 };
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use tracing::{Instrument, Span, field::display};
+use tracing::{Instrument, Span};
 
 use super::{model::key_of, shared::Shared};
 use crate::{
@@ -177,7 +177,7 @@ impl<R: Reconciler> Control<R> {
 /// Returns the span that names the object in each log line of its reconciliation.
 fn span(kind: &str, key: &ClusterKey) -> Span {
     match kind == MysqlCluster::kind(&()) {
-        true => tracing::error_span!("reconcile", cluster = display(key)),
+        true => tracing::error_span!("reconcile", cluster = %key),
         false => tracing::error_span!("reconcile", kind, namespace = key.namespace, name = key.name),
     }
 }
@@ -216,8 +216,10 @@ mod tests {
         }
     }
 
+    type Step = (fn(ConfigMap) -> Event<ConfigMap>, &'static str, u64);
+
     /// Applies each event of the object `shop`, and returns the calls in the seconds after it.
-    async fn calls(steps: &[(fn(ConfigMap) -> Event<ConfigMap>, &str, u64)]) -> Vec<String> {
+    async fn calls(steps: &[Step]) -> Vec<String> {
         let (counter, (store, mut writer), (requests, triggers)) = (Counter::default(), store(), requests());
         writer.apply_watcher_event(&Event::InitDone);
         let _control = spawn(run(counter.clone(), store, triggers, Config::default()));

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use kube::{Api, Resource, core::DeserializeGuard};
+use kube::{Api, core::DeserializeGuard};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{

@@ -123,7 +123,7 @@ impl ClusterPorts {
         if budget_ms == 0 {
             return;
         }
-        let (cluster, recovery, more) = (self.records.key(), &recovery.record, JOB_CONNECTIONS);
+        let (recovery, more) = (&recovery.record, JOB_CONNECTIONS);
         match Box::pin(self.act(&server, Action::AllowConnections { more }, budget_ms)).await {
             Ok(_) => tracing::info!(recovery, %server, "raised max_connections for the failover Job"),
             Err(error) => {

@@ -104,7 +104,7 @@ pub(crate) async fn run(shared: Shared, key: ClusterKey, mut resources: watch::R
         tokio::select! {
             changed = resources.changed() => if changed.is_err() { return },
             Ok(()) = ownership.changed() => {}
-            () = view_changed(&mut engine, &key) => {}
+            () = view_changed(&mut engine) => {}
             () = tokio::time::sleep(ROUND) => {}
         }
     }
@@ -121,7 +121,7 @@ async fn forward_objects(engine: Option<&Engine>, key: &ClusterKey, mut resource
 
 /// Waits until the engine's view changes. If the engine task has died, drops the engine and pauses, so that the caller
 /// starts a new one without a busy loop.
-async fn view_changed(engine: &mut Option<Engine>, key: &ClusterKey) {
+async fn view_changed(engine: &mut Option<Engine>) {
     let Some(running) = engine else { return std::future::pending().await };
     if running.view.changed().await.is_err() {
         tracing::error!("the task that manages the cluster crashed; restarting it");

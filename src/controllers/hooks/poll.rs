@@ -103,7 +103,7 @@ impl Call<'_> {
 
     pub(super) fn log_start(&self, job: &str, message: &'static str) {
         let after_ms = u64::try_from(self.updated_at.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let (cluster, Run { hook, on }) = (&self.context.key, self.invocation.run);
+        let Run { hook, on } = self.invocation.run;
         tracing::info!(recovery = self.recovery.record, hook, job, on = ?on, after_ms, "{message}");
     }
 }
@@ -263,7 +263,7 @@ impl RunState {
     }
 
     async fn poll_own_job(&mut self, call: &Call<'_>, existed: bool) -> (Option<String>, Outcome) {
-        let (jobs, name, key) = (call.jobs(), call.invocation.job(), &call.context.key);
+        let (jobs, name) = (call.jobs(), call.invocation.job());
         // Create the Job without reading it first. It almost never exists yet, and the read would add latency.
         let created = if existed { Ok(false) } else { async { jobs.create(&call.task().await?).await }.await };
         if matches!(created, Ok(true)) {

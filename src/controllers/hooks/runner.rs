@@ -131,7 +131,7 @@ impl HookRunner {
         for state in self.runs.iter_mut().filter(|state| !state.is_committed() && state.ended().is_none()) {
             let on = state.ran.run.on;
             let repeats =
-                on == model::hook::Event::OnFailureDetection || on == hook::Event::PostUnsuccessfulFailover && is_same;
+                on == model::hook::Event::OnFailureDetection || on == model::hook::Event::PostUnsuccessfulFailover && is_same;
             if repeats && lock(&self.context.attempts).succeeded.contains(&state.ran.run) {
                 (state.ran.outcome, state.ran.said) = (Outcome::Succeeded, Some(REPORTED.to_owned()));
             }

@@ -55,7 +55,6 @@ impl Upkeep {
         view: Option<&EngineView>,
         accounts: Option<&mut Generated>,
     ) -> Result<(), Failure> {
-        let key = &executor.cluster.key;
         if let Err(error) = Box::pin(rewind::record_all(executor)).await {
             tracing::debug!(%error, "failed to record a rewind");
         }

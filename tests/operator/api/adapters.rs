@@ -225,7 +225,7 @@ async fn the_controller_follows_objects_pods_and_secrets() {
     let test_namespace = TestNamespace::new("controller").await;
     let (sender, mut changes) = mpsc::channel(16);
     let stop = CancellationToken::new();
-    let scope = &[test_namespace.key.namespace.clone()];
+    let scope = std::slice::from_ref(&test_namespace.key.namespace);
     let controller = ClusterController::new(&test_namespace.client, scope, sender);
     tokio::spawn(controller.run(stop.clone()));
     test_namespace.cluster(&json!({ "podSelector": { "matchLabels": { "app": "shop" } } })).await;

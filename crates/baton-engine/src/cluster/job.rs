@@ -154,7 +154,7 @@ impl<W: ClusterPorts> Cluster<W> {
             return;
         }
         self.recovery.begin_claim(now);
-        let (ports, executor, key) = (Arc::clone(&self.ports), self.executor.clone(), self.key.clone());
+        let (ports, executor) = (Arc::clone(&self.ports), self.executor.clone());
         let claim = async move {
             let error = match ports.claim(&record, &executor, hold.as_ref()).await {
                 Ok(recovery) => return Completion::Claim(Ok(Box::new(recovery))),

@@ -193,7 +193,7 @@ impl<P: RebuildPort> Controller<P> {
         })?;
         let until =
             self.leader_until().ok_or_else(|| waits("the operator lost leadership before the clone started"))?;
-        let (key, server, donor) = (&self.key, addr, &plan.donor);
+        let (server, donor) = (addr, &plan.donor);
         tracing::warn!(
             server = %server, donor = %donor, extra = %plan.extra,
             "overwriting the server with a clone of the donor; its errant transactions are exported"

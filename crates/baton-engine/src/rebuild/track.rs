@@ -388,7 +388,7 @@ impl<P: RebuildPort> Controller<P> {
 
     /// Gives a cloned server that replicates the settings of a replica, and then clears its rebuild entry.
     async fn complete(&self, tracked: &Tracked<'_, P>, recipient: &Observation) {
-        let (key, addr) = (&self.key, tracked.addr);
+        let addr = tracked.addr;
         if recipient.settings.offline_mode || !recipient.settings.super_read_only {
             drop(self.act(tracked, Action::SetReadOnly).await);
         } else if self.persist(addr, Some(tracked.rebuild), None).await {

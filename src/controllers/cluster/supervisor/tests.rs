@@ -45,7 +45,7 @@ async fn dead_engine_is_dropped_so_that_it_can_restart() {
     let started = Engine::start(&shared(), &spec.key, &spec, &ClusterResources::default());
     // A closed view channel simulates an engine task that has died.
     let mut engine = Some(Engine { view: watch::channel(None).1, ..started });
-    view_changed(&mut engine, &spec.key).await;
+    view_changed(&mut engine).await;
     assert!(engine.is_none());
 }
 
