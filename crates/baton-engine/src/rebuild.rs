@@ -49,13 +49,11 @@ pub struct Inputs<D> {
 /// Runs the rebuild task of one cluster. The future never completes. Dropping it closes the session of a running clone,
 /// which the server continues.
 pub fn run<P: RebuildPort>(
-    key: ClusterKey,
     ports: Arc<P>,
     inputs: Inputs<P::Desired>,
 ) -> impl Future<Output = ()> + Send {
     let (background, clones) = mpsc::unbounded();
     let controller = Controller {
-        key,
         ports,
         inputs,
         background,
@@ -94,7 +92,6 @@ struct StartedClone {
 
 /// State of the rebuild task.
 struct Controller<P: RebuildPort> {
-    key: ClusterKey,
     ports: Arc<P>,
     inputs: Inputs<P::Desired>,
     /// Queue of futures that [`run`] polls concurrently with the passes of the rebuild task.

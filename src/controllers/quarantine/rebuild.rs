@@ -54,7 +54,7 @@ impl RebuildAdapter {
     /// Runs the engine's rebuild task for this cluster.
     pub(crate) fn run(self) -> impl Future<Output = ()> + Send {
         let inputs = Inputs { desired: self.desired.clone(), history: self.history.clone(), view: self.view.clone() };
-        rebuild::run(self.key.clone(), Arc::new(self), inputs)
+        rebuild::run(Arc::new(self), inputs)
     }
 }
 

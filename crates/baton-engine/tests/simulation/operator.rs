@@ -211,7 +211,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
         let inputs = rebuild::Inputs { desired: watched, history: history.subscribe(), view: rebuild_view.clone() };
         tasks.extend([
             spawn(sim, gate, forward_view(std::mem::replace(&mut view, reported), [for_report, for_rebuild])),
-            spawn(sim, gate, rebuild::run(key, Arc::clone(&ports), inputs)),
+            spawn(sim, gate, rebuild::run(Arc::clone(&ports), inputs)),
             spawn(sim, gate, report_quarantined(Arc::clone(&ports), rebuild_view)),
         ]);
     }
