@@ -267,10 +267,9 @@ stage_upgrade_servers() {
   BATON_RELEASED_BINARY="$released/baton" nextest --run-ignored all --no-capture
 }
 
-# A Helm upgrade from each release with instances and backups.
+# A Helm upgrade from the first release with instances and backups, and from the last one.
 stage_upgrade_instances() {
   upgrade_instances_from 0b8b100
-  upgrade_instances_from fe3853c
   upgrade_instances_from dc66a1c
 }
 

@@ -23,7 +23,6 @@ fn upgrade() {
 }
 
 /// Kills a primary with unconfirmed commits. Its manager is frozen until the failover, so that it cannot restart the server.
-/// It is rewound only if the release has the rewind too.
 fn fail_over(cluster: &Cluster) {
     let old = cluster.primary();
     cluster.with_waiting_commits(|| {
@@ -34,8 +33,7 @@ fn fail_over(cluster: &Cluster) {
     cluster.signal("CONT", &old, "baton");
     cluster.settle();
     let files = cluster.on_volume(&old, &["find", ".", "-maxdepth", "2", "-name", "*rewind*"]);
-    let rewinds = !matches!(std::env::var("BATON_RELEASE").unwrap().as_str(), "0b8b100" | "fe3853c");
-    assert_eq!([cluster.last_cut().is_some(), !files.is_empty()], [rewinds; 2], "{files}");
+    assert!(cluster.last_cut().is_some() && !files.is_empty(), "{files}");
     cluster.stop_writers();
     cluster.assert_equal_tables();
     cluster.start_writers();
@@ -44,6 +42,8 @@ fn fail_over(cluster: &Cluster) {
 #[test]
 #[ignore = "needs the released commit: dev/test.sh upgrade_instances"]
 fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
+    // Only the last release may run beside this one. Of an earlier one, only the stored data counts.
+    let is_last_release = std::env::var("BATON_RELEASE").unwrap() == "dc66a1c";
     let cluster = Cluster::start("released", &json!({}));
     cluster.case("the release backs the cluster up");
     back_up_to_a_volume(&cluster);
@@ -58,22 +58,26 @@ fn upgrade_restarts_no_database_and_keeps_failovers_and_backups_working() {
     stays(|| assert_eq!((cluster.processes(), cluster.primary()), (processes.clone(), primary.clone())));
     cluster.writes();
 
-    cluster.case("a failover among the instance managers of the release");
-    fail_over(&cluster);
-    assert_eq!(manager_image(&cluster, &cluster.primary()), "localhost/baton:released");
+    if is_last_release {
+        cluster.case("a failover among the instance managers of the release");
+        fail_over(&cluster);
+        assert_eq!(manager_image(&cluster, &cluster.primary()), "localhost/baton:released");
+    }
 
     cluster.case("the new instance managers open the volumes of the release");
     cluster.assert_rolls(|| cluster.request(ANNOTATION_RESTART));
     assert_eq!(manager_image(&cluster, &cluster.primary()), "localhost/baton:dev");
     cluster.wait("the same range", is_protected);
 
-    cluster.case("a failover with the operator of the release and new instance managers");
-    cluster.wait_for_mark();
-    run("helm", &["rollback", "baton", "--namespace", OPERATOR_NAMESPACE, "--wait", "--timeout=240s"], "");
-    cluster.settle();
-    fail_over(&cluster);
-    upgrade();
-    cluster.wait("the same range", is_protected);
+    if is_last_release {
+        cluster.case("a failover with the operator of the release and new instance managers");
+        cluster.wait_for_mark();
+        run("helm", &["rollback", "baton", "--namespace", OPERATOR_NAMESPACE, "--wait", "--timeout=240s"], "");
+        cluster.settle();
+        fail_over(&cluster);
+        upgrade();
+        cluster.wait("the same range", is_protected);
+    }
 
     cluster.case("the backup of the release and the archive of both versions restore every confirmed row");
     restore_to_before_a_drop(&cluster);
