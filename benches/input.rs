@@ -9,7 +9,7 @@ use std::{
 
 use baton::{
     controllers::fleet::response,
-    core::model::gtid::GtidSet,
+    core::{fleet::Reader, model::gtid::GtidSet},
     import::{Options, mha},
 };
 use serde_json::{Value, json};
@@ -51,7 +51,11 @@ fn compare<T>(name: &str, usual: usize, input: fn(usize) -> String, parse: impl 
 }
 
 fn main() {
-    compare("inventory rows", 1000, inventory, |text| response::parse(text.as_bytes(), "").unwrap());
+    compare("inventory rows", 1000, inventory, |text| {
+        let mut reader = Reader::default();
+        response::read(text.as_bytes(), None, "", &mut reader).unwrap();
+        reader.finish()
+    });
     compare("GTID sources", 100, gtid_set, |text| text.parse::<GtidSet>().unwrap());
     compare("MHA servers", 12, mha_file, |text| mha::import(text, None, "shop", &Options::default()).unwrap());
 }

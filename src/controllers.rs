@@ -8,7 +8,7 @@ mod control_loop;
 pub mod failover;
 pub mod fleet;
 pub(crate) mod hooks;
-pub mod instances;
+pub(crate) mod instances;
 pub(crate) mod model;
 pub(crate) mod optional_kinds;
 pub(crate) mod proxy;

@@ -1,6 +1,6 @@
 //! HTTP client for the `http` hook, fleet inventories, Consul and trace delivery.
 
-pub mod fill;
+pub(crate) mod fill;
 
 use std::{collections::BTreeMap, env, time::Duration};
 
@@ -73,7 +73,7 @@ pub(crate) async fn open(request: &Request) -> Result<Response, String> {
 ///
 /// # Errors
 /// The request failed, or the body is longer than `max_bytes` bytes.
-pub async fn exchange(request: &Request, max_bytes: usize) -> Result<(StatusCode, Vec<u8>), String> {
+pub(crate) async fn exchange(request: &Request, max_bytes: usize) -> Result<(StatusCode, Vec<u8>), String> {
     let response = dispatch(request).await?;
     Ok((response.status(), read(response, max_bytes).await?))
 }

@@ -4,23 +4,23 @@
 
 pub(crate) mod audit;
 pub(crate) mod cache;
-pub mod events;
+pub(crate) mod events;
 pub mod jobs;
 pub mod lease;
 pub(crate) mod priority;
-pub mod recovery_switch;
+pub(crate) mod recovery_switch;
 pub(crate) mod replicas;
 pub mod reviews;
-pub mod secrets;
-pub mod settings;
+pub(crate) mod secrets;
+pub(crate) mod settings;
 pub(crate) mod status;
 pub(crate) mod stored_cluster;
 pub(crate) mod watches;
 pub(crate) mod write_metrics;
 
 #[doc(inline)]
-pub use baton_client::{apply, changes, client, conditions, deadline, registrations, requests};
-pub(crate) use baton_client::{names, restored};
+pub use baton_client::requests;
+pub(crate) use baton_client::{apply, client, conditions, deadline, names, restored};
 
 use std::sync::LazyLock;
 

@@ -17,7 +17,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{controllers::Controllers, sharding::Coordinator};
-pub use crate::controllers::{instances::InstanceSettings, shared::JobSettings};
+pub(crate) use crate::controllers::{instances::InstanceSettings, shared::JobSettings};
 use crate::{
     controllers::{
         cluster::{ClusterController, leadership, supervisors::supervise},
@@ -138,7 +138,7 @@ pub enum AppError {
 ///
 /// When another replica has held the Lease, all tasks are replaced by new ones that start as a standby. The old tasks never
 /// count as the leader again, so none acts on what it knew before the other leader's changes.
-pub async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
+pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(), AppError> {
     deadline::follow_latency();
     let mut lost = None;
     while !stop.is_cancelled() {

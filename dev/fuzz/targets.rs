@@ -2,7 +2,7 @@
 
 use baton::{
     controllers::fleet::response,
-    core::model::gtid::GtidSet,
+    core::{fleet::Reader, model::gtid::GtidSet},
     import::{
         Options, mha,
         shell::{
@@ -22,7 +22,7 @@ pub fn find(name: &str) -> Option<fn(&[u8])> {
         "gtid" => Some(gtid_set),
         "inventory" => Some(inventory),
         "binlog" => Some(binary_log),
-        "proxy" => Some(baton_proxy::fuzz::parse),
+        "proxy" => Some(baton_proxy::testing::parse),
         _ => None,
     }
 }
@@ -53,7 +53,10 @@ fn gtid_set(input: &[u8]) {
 
 fn inventory(input: &[u8]) {
     for pointer in ["", "/results"] {
-        drop(response::parse(input, pointer));
+        let mut reader = Reader::default();
+        if response::read(input, None, pointer, &mut reader).is_ok() {
+            drop(reader.finish());
+        }
     }
 }
 

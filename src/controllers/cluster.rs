@@ -9,12 +9,12 @@
 pub mod change;
 pub(crate) mod claims;
 mod defaults;
-pub mod dereference;
+pub(crate) mod dereference;
 pub(crate) mod failpoint;
 mod grouped;
 pub(crate) mod inputs;
 pub(crate) mod leadership;
-pub mod once;
+pub(crate) mod once;
 mod pods;
 pub(crate) mod ports;
 mod previous_account;

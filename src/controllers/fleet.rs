@@ -2,10 +2,10 @@
 //! then at its `spec.interval`. Each reconciliation has its own task, so a slow inventory does not delay other fleets.
 
 mod json;
-pub mod members;
+pub(crate) mod members;
 mod paging;
 mod reconcile;
-pub mod resource;
+pub(crate) mod resource;
 pub mod response;
 mod source;
 mod template;

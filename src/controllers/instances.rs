@@ -77,7 +77,7 @@ use crate::{
     v1alpha1::{LABEL_CLUSTER, MysqlCluster, mysql_cluster::instances::names::LABEL_INSTANCE},
 };
 
-pub use super::model::InstanceSettings;
+pub(crate) use super::model::InstanceSettings;
 
 /// Number of clusters that are reconciled at the same time.
 const CONCURRENCY: u16 = 16;

@@ -2,7 +2,7 @@
 //! Each route has its own task, so one that hangs does not delay the others.
 
 pub mod clients;
-pub mod external;
+pub(crate) mod external;
 pub(crate) mod retire;
 pub mod services;
 
@@ -49,8 +49,6 @@ use crate::{
     telemetry::event::{Event, EventType, KubernetesEvent, route::RouteChanged},
     v1alpha1::{MysqlCluster, mysql_cluster::routing::ServiceOptions},
 };
-
-pub use super::shared::allowed_routes as allowed;
 
 /// Timeout for one operation on a DNS server, a proxy or Consul.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,14 +1,14 @@
 //! State and clients that all controllers of the operator share, and the leadership check that precedes their writes.
 
-pub mod allowed_routes;
-pub mod ownership;
+pub(crate) mod allowed_routes;
+pub(crate) mod ownership;
 pub(crate) mod registry;
 pub(crate) mod remote;
 pub(crate) mod route_access;
 pub(crate) mod route_claims;
 pub(crate) mod shards;
 pub(crate) mod shutdown;
-pub mod traces;
+pub(crate) mod traces;
 
 use std::{sync::Arc, time::Duration};
 

@@ -3,6 +3,6 @@
 pub(crate) mod health_checks;
 pub(crate) mod live;
 pub(crate) mod orchestrator;
-pub mod reload;
+pub(crate) mod reload;
 pub(crate) mod token_review;
 pub(crate) mod ui;

@@ -22,7 +22,7 @@ pub enum Escaping {
 ///
 /// # Errors
 /// A message with the name of an unknown variable.
-pub fn fill(text: &str, inside: Escaping, value: impl Fn(&str) -> Option<String>) -> Result<String, String> {
+pub(crate) fn fill(text: &str, inside: Escaping, value: impl Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("$(") {

@@ -39,7 +39,7 @@ pub struct Events {
 }
 
 /// Builds the reference by which an Event names one of Baton's custom resources.
-pub fn reference(kind: &str, namespace: &str, name: &str, uid: Option<&str>) -> ObjectReference {
+pub(crate) fn reference(kind: &str, namespace: &str, name: &str, uid: Option<&str>) -> ObjectReference {
     ObjectReference {
         api_version: Some(format!("{GROUP}/{VERSION}")),
         kind: Some(kind.to_owned()),

@@ -3,9 +3,9 @@
 //! A Job's name is derived from its cluster, record and purpose. The Job therefore exists at most once, however many
 //! leaders try to create it (I10). Kubernetes deletes it together with its cluster, or some time after it has finished.
 
-pub mod diagnostics;
-pub mod options;
-pub mod pod;
+pub(crate) mod diagnostics;
+pub(crate) mod options;
+pub(crate) mod pod;
 
 use std::{collections::BTreeMap, hash::Hasher};
 

@@ -89,7 +89,7 @@ impl SecretError {
 }
 
 /// Reads the Secret `name`.
-pub async fn fetch(api: &Api<Secret>, name: &str) -> Result<Loaded, SecretError> {
+pub(crate) async fn fetch(api: &Api<Secret>, name: &str) -> Result<Loaded, SecretError> {
     if !names::is_valid(name) {
         return Err(SecretError::InvalidName(name.to_owned()));
     }

@@ -24,7 +24,7 @@ const MANAGER: &str = "baton-orchestrator-settings";
 ///
 /// # Errors
 /// A message for the user if the change or its audit entry may not have been written.
-pub async fn apply(
+pub(crate) async fn apply(
     client: &Client,
     (cluster, uid): (&ClusterKey, &str),
     spec: &Value,

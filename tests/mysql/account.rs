@@ -9,7 +9,6 @@ use baton::{
     },
     engine::ports::Servers,
     mysql::{
-        account::read,
         options::{Options as Reach, Tls, TlsMode},
         session::{ConnectionHints, Session},
         watch::ProbeSchedule,
@@ -21,7 +20,6 @@ use baton::{
         topology::{Options, Topology},
     },
 };
-use secrecy::ExposeSecret;
 
 use super::{
     documented::statements,
@@ -29,23 +27,30 @@ use super::{
     setup::{account, options},
 };
 
-pub(crate) async fn discovered_account(server: &Server) -> Option<(String, String)> {
-    let mut session =
-        Session::connect(server.addr(), &options(), &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
-    let found = read(&mut session, 5000).await.unwrap();
-    found.map(|found| (found.user, found.password.expose_secret().to_owned()))
+/// Watches a replica without a replication account in the Secret, until Baton has read the replica's account and logged
+/// in with it. Only MySQL shows the account, and Baton reads it only over TLS. Otherwise Baton must report none.
+pub(crate) async fn check_discovered_account(series: Series, replica: &Server) {
+    let session =
+        Session::connect(replica.addr(), &options(), &ConnectionHints::default(), "baton/act", 5000).await.unwrap();
+    let mut watched = watch_without_account(replica);
+    if series.version().flavor == Flavor::MySql && session.tls {
+        let has_logged_in = |look: &ProbeResult| look.as_ref().is_ok_and(|seen| !seen.setup.logins.is_empty());
+        let login = watched.until(has_logged_in).await.0.unwrap().setup.logins[0].clone();
+        assert_eq!((login.user.as_str(), login.refusal), ("repl", None), "{series:?}");
+    } else {
+        watched.until(lacks_account(true)).await.0.unwrap();
+    }
+}
+
+fn watch_without_account(server: &Server) -> Watched {
+    Watched::start(server.addr(), Reach { replication: None, ..options() }, ProbeSchedule { held: false, ..pace(100) })
 }
 
 async fn replication_account_is_read_from_a_mysql_replica(series: Series) {
     let topology = Topology::start(&Options::new(series, 1)).await.unwrap();
-    let known = series.version().flavor == Flavor::MySql;
-    let account = known.then(|| ("repl".to_owned(), "repl".to_owned()));
-    assert_eq!(
-        discovered_account(&topology.servers[0]).await,
-        None,
-        "{series:?}: the primary has no replication channel"
-    );
-    assert_eq!(discovered_account(&topology.servers[1]).await, account, "{series:?}");
+    // The primary has no replication channel.
+    watch_without_account(&topology.servers[0]).until(lacks_account(true)).await.0.unwrap();
+    check_discovered_account(series, &topology.servers[1]).await;
 }
 
 on_series! {

@@ -23,9 +23,15 @@ async fn oversized_results_fail_with_the_limit() {
 
     let database = Database { addr: addr.clone(), account: account("baton"), name: None, ca: None };
     let row = async |bytes: u32| {
-        database.rows(&format!("SELECT REPEAT('x', {bytes}) AS a"), 1, Duration::from_secs(30)).await
+        let (query, mut cells) = (format!("SELECT REPEAT('x', {bytes}) AS a"), Vec::new());
+        let keep = |row| {
+            cells = row;
+            true
+        };
+        let read = database.each_row(&query, Duration::from_secs(30), keep).await;
+        read.map(|()| cells)
     };
-    assert_eq!(row(4_000_000).await.unwrap()[0]["a"].len(), 4_000_000);
+    assert!(row(4_000_000).await.unwrap() == [("a".to_owned(), Some("x".repeat(4_000_000)))]);
     let error = row(5_000_000).await.unwrap_err().to_string();
     assert!(error.contains("a row is larger than the limit of 4 MiB"), "{error}");
 

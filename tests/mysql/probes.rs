@@ -427,7 +427,7 @@ async fn server_that_has_had_tls_never_gets_plaintext() {
     let query = async |host: &str| {
         let addr = ServerAddr::new(host, server.addr().port()).unwrap();
         let database = Database { addr, account: account("baton"), name: None, ca: None };
-        database.rows("SELECT 1", 1, Duration::from_secs(30)).await.map(drop).map_err(|error| error.kind)
+        database.each_row("SELECT 1", Duration::from_secs(30), |_| true).await.map_err(|error| error.kind)
     };
     assert_eq!((connect(&known).await, query(server.addr().host()).await), (Ok(true), Ok(())));
 
@@ -446,7 +446,7 @@ async fn hooks_and_inventories_reach_old_servers(series: Series) {
     let topology = Topology::start(&Options { durable: false, ..Options::new(series, 0) }).await.unwrap();
     let addr = topology.servers[0].addr().clone();
     let database = Database { addr, account: account("baton"), name: None, ca: None };
-    database.rows("SELECT 1", 1, Duration::from_secs(30)).await.unwrap();
+    database.each_row("SELECT 1", Duration::from_secs(30), |_| true).await.unwrap();
 }
 
 on_series! {

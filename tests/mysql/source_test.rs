@@ -14,7 +14,7 @@ use baton::{
 };
 
 use super::{
-    account::discovered_account,
+    account::check_discovered_account,
     cluster_task::ClusterTask,
     setup::{Acts, options},
 };
@@ -40,7 +40,7 @@ async fn running_source_rejects_the_test_and_replication_continues(series: Serie
     assert!(seen.setup.tests_source && seen.channels.len() == 1, "{seen:?}");
     let answered = async || Ok(acts.act(replica.addr(), Action::Look).await.setup.source_test.unwrap().answered());
     eventually("the source rejects the login", DEADLINE, answered).await.unwrap();
-    assert_eq!(discovered_account(replica).await.unwrap().0, "repl");
+    check_discovered_account(series, replica).await;
     for _ in 0..2 {
         assert_eq!(acts.act(replica.addr(), Action::RemoveSourceTest).await.setup.source_test, None);
     }

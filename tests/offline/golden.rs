@@ -4,13 +4,13 @@
 //!
 //! `BATON_BLESS=1 cargo test --features testing --test offline golden::` rewrites the generated files.
 
+mod crd_files;
 mod olm;
 mod reference;
 
 use std::{fs, path::Path};
 
 use baton::{
-    api::crds,
     core::{
         diagnose::analysis::{Act, Code},
         rules::Rule,
@@ -24,10 +24,21 @@ use baton::{
 
 /// Returns the path and content of every generated file.
 fn generated() -> Vec<(String, String)> {
-    let crds = crds::generate().unwrap().into_iter().map(|file| (file.path, file.text));
     let api = ("docs/orchestrator-api.yaml".to_owned(), openapi::render().unwrap());
-    let made = monitoring::generate().unwrap().into_iter().chain(reference::pages()).chain(olm::files());
-    crds.chain(made).chain([api]).collect()
+    let made = monitoring_files().into_iter().chain(reference::pages()).chain(olm::files());
+    crd_files::files().into_iter().chain(made).chain([api]).collect()
+}
+
+/// Returns the path and content of the chart's alert files and dashboards.
+fn monitoring_files() -> Vec<(String, String)> {
+    let mut files = vec![
+        ("alerts.yaml".to_owned(), monitoring::rules(monitoring::RUNBOOKS).unwrap()),
+        ("alerts-essential.yaml".to_owned(), monitoring::essential_rules(monitoring::RUNBOOKS).unwrap()),
+    ];
+    for (name, dashboard) in monitoring::testing::dashboards() {
+        files.push((format!("dashboards/{name}.json"), format!("{dashboard:#}\n")));
+    }
+    files.into_iter().map(|(name, text)| (format!("charts/baton/files/{name}"), text)).collect()
 }
 
 fn page(path: &str) -> String {

@@ -394,6 +394,23 @@ fn imported_example_for_the_api_server_tests_is_current() {
     current("tests/api/accepted/imported.yaml", &yaml.replacen("---\n", header, 1));
 }
 
+/// Renders the groups of settings as a Markdown table.
+fn settings_table(groups: &[settings::Group]) -> String {
+    let mut table = "| setting | becomes |\n| --- | --- |\n".to_owned();
+    for group in groups {
+        let names: Vec<_> = group.settings.iter().map(|(name, _)| format!("`{name}`")).collect();
+        let becomes = match group.becomes {
+            Becomes::Field(path, "") => format!("`spec.{path}`"),
+            Becomes::Field(path, about) => format!("`spec.{path}`: {about}"),
+            Becomes::Secret(key) => format!("`{key}` of the Secret"),
+            Becomes::Place(place) => place.to_owned(),
+            Becomes::Nothing(reason) => format!("nothing: {reason}"),
+        };
+        table.push_str(&format!("| {} | {becomes} |\n", names.join(", ")));
+    }
+    table
+}
+
 #[test]
 fn the_page_about_migration_has_every_setting() {
     let path = "docs/import-settings.md";
@@ -403,7 +420,7 @@ fn the_page_about_migration_has_every_setting() {
         let [begin, end] = [format!("<!-- settings of {mark} -->\n"), format!("<!-- end of {mark} -->\n")];
         let (before, rest) = page.split_once(&begin).expect(&begin);
         let (_, after) = rest.split_once(&end).expect(&end);
-        page = format!("{before}{begin}{}{end}{after}", settings::table(groups));
+        page = format!("{before}{begin}{}{end}{after}", settings_table(groups));
     }
     current(path, &page);
 }

@@ -12,7 +12,8 @@ pub const FORMAT: u32 = 1;
 
 /// Name of the [`History`].
 pub(crate) const HISTORY: &str = "history.json";
-/// Name of the [`Head`].
+/// Name of the head, which records the end of the archive. It is overwritten at every interval, also while the cluster
+/// is idle.
 pub(crate) const HEAD: &str = "head.json";
 /// Directory of the heads, for a store that versions objects or refuses to overwrite them.
 pub(crate) const HEADS: &str = "heads";
@@ -130,15 +131,6 @@ pub struct EpochStart {
     pub time: Timestamp,
     /// The primary's transactions.
     pub gtids: GtidSet,
-}
-
-/// The end of the archive. It is overwritten at every interval, also while the cluster is idle.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
-    /// Always [`FORMAT`].
-    pub format: u32,
-    /// The archiver's position.
-    pub end: Position,
 }
 
 /// A binary log with whole, confirmed transactions from one file of one server. The manifest is written last.

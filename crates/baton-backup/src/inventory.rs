@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-pub(crate) use self::spans::Detail;
 use crate::{
     Kind, Result,
     catalog::{Catalog, Entry, Span},
@@ -30,26 +29,15 @@ pub async fn head(repository: &Repository) -> Result<Option<Position>> {
     Ok(head::read(repository).await?.map(|head| head.end))
 }
 
-/// Reads the catalog. Damaged objects, and those encrypted for another key, are recorded in it and are not an error.
-///
-/// # Errors
-/// A request fails, or a manifest has a newer format.
-pub async fn load(repository: &Repository) -> Result<Catalog> {
-    read(repository, Detail::AllNames).await
-}
-
-/// Like [`load`], but a span names only its first and last segments, so that memory does not grow with the archive.
+/// Reads the catalog. A span names only its first and last segments, so that memory does not grow with the archive.
+/// Damaged objects, and those encrypted for another key, are recorded in the catalog and are not an error.
 ///
 /// # Errors
 /// A request fails, or a manifest has a newer format.
 pub async fn outline(repository: &Repository) -> Result<Catalog> {
-    read(repository, Detail::Ends).await
-}
-
-async fn read(repository: &Repository, detail: Detail) -> Result<Catalog> {
     let mut catalog = start(repository).await?;
     add_backups(repository, &mut catalog, &backup_ids(repository).await?).await?;
-    add_spans(repository, &mut catalog, 0..=LAST, detail).await?;
+    add_spans(repository, &mut catalog, 0..=LAST).await?;
     Ok(catalog)
 }
 
@@ -76,9 +64,8 @@ pub(crate) async fn add_spans(
     repository: &Repository,
     catalog: &mut Catalog,
     numbers: RangeInclusive<u64>,
-    detail: Detail,
 ) -> Result<()> {
-    let found = spans::scan(repository, numbers, detail, &mut catalog.damage).await?;
+    let found = spans::scan(repository, numbers, &mut catalog.damage).await?;
     let heads = catalog.spans.iter().take_while(|span| !span.names.is_empty()).count();
     catalog.spans.splice(heads..heads, found);
     Ok(())
@@ -100,13 +87,12 @@ pub(crate) async fn refresh(repository: &Repository, known: &Catalog) -> Result<
         if *numbers.start() >= oldest {
             kept.push(span.clone());
         } else if *numbers.end() >= oldest {
-            let start = spans::scan(repository, oldest..=oldest + 1, Detail::Ends, &mut catalog.damage).await?;
+            let start = spans::scan(repository, oldest..=oldest + 1, &mut catalog.damage).await?;
             kept.extend(start.into_iter().next().map(|start| spans::join(start, span.clone())));
         }
     }
     // The scan starts at the last known segment, which shows whether the new ones continue it.
-    let mut added =
-        spans::scan(repository, next..=LAST, Detail::Ends, &mut catalog.damage).await?.into_iter().peekable();
+    let mut added = spans::scan(repository, next..=LAST, &mut catalog.damage).await?.into_iter().peekable();
     if let Some(last) = kept.pop() {
         let continued = added.next_if(|first| first.names.first() == last.names.last());
         kept.push(continued.map_or_else(|| last.clone(), |continued| spans::join(last.clone(), continued)));

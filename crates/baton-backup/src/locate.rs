@@ -11,7 +11,7 @@ use crate::{
     catalog::{Catalog, Entry},
     format::{self, BACKUPS, Segment},
     head,
-    inventory::{self, Detail, READS},
+    inventory::{self, READS},
     plan::{Plan, Target},
     repository::Repository,
     segments::{self, LAST},
@@ -84,7 +84,7 @@ pub async fn near(repository: &Repository, target: &Target, except: &[String]) -
         *segments::bisect(repository, from..=end, WIDTH, passes).await?.end()
     };
     let to = if to.saturating_add(WIDTH) >= end { LAST } else { to + WIDTH };
-    inventory::add_spans(repository, &mut catalog, from..=to, Detail::Ends).await?;
+    inventory::add_spans(repository, &mut catalog, from..=to).await?;
     Ok(catalog)
 }
 
@@ -108,7 +108,7 @@ fn precedes(Entry { manifest, .. }: &Entry, target: &Target) -> bool {
 pub(crate) async fn end(repository: &Repository) -> Result<Catalog> {
     let mut catalog = inventory::start(repository).await?;
     let Some(last) = catalog.end().map(|end| end.sequence) else { return near(repository, &Target::Latest, &[]).await };
-    inventory::add_spans(repository, &mut catalog, last..=LAST, Detail::Ends).await?;
+    inventory::add_spans(repository, &mut catalog, last..=LAST).await?;
     Ok(catalog)
 }
 

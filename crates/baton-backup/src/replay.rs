@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use baton_core::model::{gtid::GtidSet, version::Version};
+use baton_core::model::version::Version;
 use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::task::spawn_blocking;
@@ -68,11 +68,6 @@ impl Replay {
     /// Sets whether small transactions are merged, for an applier with one thread.
     pub fn merging(self, merges: bool) -> Self {
         Self { merges, ..self }
-    }
-
-    /// Returns the GTID set that the server must have after it has applied all batches so far.
-    pub fn planned(&self) -> &GtidSet {
-        &self.cutter.planned
     }
 
     /// Returns the commit time of the last transaction in the batches so far.

@@ -72,17 +72,8 @@ pub struct Hit {
 ///
 /// # Errors
 /// A request fails, or a segment cannot be read.
-pub async fn run(repository: &Repository, query: &Query, found: impl FnMut(Hit) -> bool) -> Result<()> {
-    within(repository, &locate::end(repository).await?, query, found).await
-}
-
-/// Like [`run`], up to the end of `catalog`.
-pub(crate) async fn within(
-    repository: &Repository,
-    catalog: &Catalog,
-    query: &Query,
-    mut found: impl FnMut(Hit) -> bool,
-) -> Result<()> {
+pub async fn run(repository: &Repository, query: &Query, mut found: impl FnMut(Hit) -> bool) -> Result<()> {
+    let catalog = &locate::end(repository).await?;
     let Some(numbers) = numbers(repository, catalog, query).await? else { return Ok(()) };
     let (void, mut shown) = (&catalog.void(), VecDeque::new());
     for last in numbers.clone().rev().step_by(CHUNK as usize) {

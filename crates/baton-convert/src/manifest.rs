@@ -43,12 +43,7 @@ pub(super) fn secret_name_for(owner: Option<&str>, options: &Options) -> String 
     owner.filter(|_| options.secret.is_none()).map_or_else(|| secret_name(options), |owner| format!("{owner}-{SECRET}"))
 }
 
-/// Builds the Secret with the given keys. Returns `None` if the options name an existing Secret.
-pub fn secret(keys: &[(&str, String)], options: &Options) -> Option<Object> {
-    named_secret(SECRET, keys, options)
-}
-
-/// Like [`secret`], but with the given name.
+/// Builds the Secret with the given name and keys. Returns `None` if the options name an existing Secret.
 pub(super) fn named_secret(name: &str, keys: &[(&str, String)], options: &Options) -> Option<Object> {
     let metadata =
         ObjectMeta { name: Some(name.to_owned()), namespace: options.namespace.clone(), ..ObjectMeta::default() };

@@ -1,8 +1,6 @@
 //! Types that describe orchestrator and MHA settings, grouped by their Baton equivalent. The tables in
 //! `docs/import-settings.md` are generated from these groups.
 
-use std::fmt::Write as _;
-
 use serde_json::Value;
 
 use super::{
@@ -128,22 +126,4 @@ pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
     let likeness = |known: &str| strsim::normalized_damerau_levenshtein(&known.to_ascii_lowercase(), &lower);
     let best = names.map(|known| (likeness(known), known)).max_by(|one, other| one.0.total_cmp(&other.0));
     best.filter(|(likeness, _)| *likeness >= 0.75).map(|(_, known)| known)
-}
-
-/// Renders the groups of settings as a Markdown table.
-pub fn table(groups: &[Group]) -> String {
-    let mut table = "| setting | becomes |\n| --- | --- |\n".to_owned();
-    for group in groups {
-        let names: Vec<_> = group.settings.iter().map(|(name, _)| format!("`{name}`")).collect();
-        let becomes = match group.becomes {
-            Becomes::Field(path, "") => format!("`spec.{path}`"),
-            Becomes::Field(path, about) => format!("`spec.{path}`: {about}"),
-            Becomes::Secret(key) => format!("`{key}` of the Secret"),
-            Becomes::Place(place) => place.to_owned(),
-            Becomes::Nothing(reason) => format!("nothing: {reason}"),
-        };
-        // Writing to a `String` cannot fail.
-        let _written = writeln!(table, "| {} | {becomes} |", names.join(", "));
-    }
-    table
 }

@@ -26,7 +26,7 @@ mod timing;
 
 pub use latency::{Latency, Slowness};
 pub use record::{Claim, Record, Version};
-pub use timing::{LEASE_MS_MAX, Timing, TimingError};
+pub use timing::{LEASE_MS_MAX, Timing};
 
 use self::latency::ALLOWANCE_MAX_MS;
 use super::{

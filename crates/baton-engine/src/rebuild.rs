@@ -23,10 +23,7 @@ use self::{start::Backoff, track::Tracking};
 use crate::facts::History;
 use baton_core::{
     maintain::rebuild::{Rebuild, Refusal, State},
-    model::{
-        id::{ClusterKey, ServerAddr},
-        time::Mono,
-    },
+    model::{id::ServerAddr, time::Mono},
     report::status::ClusterView,
 };
 
@@ -48,10 +45,7 @@ pub struct Inputs<D> {
 
 /// Runs the rebuild task of one cluster. The future never completes. Dropping it closes the session of a running clone,
 /// which the server continues.
-pub fn run<P: RebuildPort>(
-    ports: Arc<P>,
-    inputs: Inputs<P::Desired>,
-) -> impl Future<Output = ()> + Send {
+pub fn run<P: RebuildPort>(ports: Arc<P>, inputs: Inputs<P::Desired>) -> impl Future<Output = ()> + Send {
     let (background, clones) = mpsc::unbounded();
     let controller = Controller {
         ports,

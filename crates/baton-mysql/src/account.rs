@@ -1,13 +1,10 @@
-//! Reads the replication account that a replica has stored, so that a server without a channel, such as a former
+//! Keeps the replication account that a replica has stored, so that a server without a channel, such as a former
 //! primary, can use the same one. MySQL exposes it in `mysql.slave_master_info`. MariaDB stores it in a file that SQL
 //! cannot read.
 
 use std::sync::Arc;
 
-use super::{
-    canary::query_number, dialect::change, error::SessionError, options::Account, rows::Named, session::Session,
-};
-use baton_core::model::observation::SourceTest;
+use super::options::Account;
 
 /// The known replication account of one server.
 #[derive(Debug, Clone, Default)]
@@ -36,28 +33,6 @@ impl DiscoveredAccount {
 pub fn best<'a>(all: impl Iterator<Item = &'a DiscoveredAccount>) -> Option<Arc<Account>> {
     let known = all.filter_map(|found| Some((found.missing, found.account.as_ref()?)));
     known.min_by_key(|(missing, _)| *missing).map(|(_, account)| Arc::clone(account))
-}
-
-/// Reads the replication account of the server's only channel. Returns `None` if the server does not have exactly one
-/// channel, or if the account cannot be read.
-///
-/// # Errors
-/// [`SessionError`]. The session must be dropped after a timeout (`Silent`).
-pub async fn read(session: &mut Session, budget_ms: u64) -> Result<Option<Account>, SessionError> {
-    if query_number(session, change::SHOWS_ACCOUNT).await? != Some(1) {
-        return Ok(None);
-    }
-    let rows = match session.query("the replication account query", change::ACCOUNT, 1, budget_ms).await {
-        Err(error) if error.lacks_privilege() => return Ok(None),
-        result => result?,
-    };
-    let is_test = |user: String| user.starts_with(SourceTest::USER_PREFIX);
-    let rows: Vec<_> =
-        rows.iter().flatten().filter(|row| !Named(row).text(&["User_name"]).is_some_and(is_test)).collect();
-    let [row] = rows[..] else { return Ok(None) };
-    let text = |name| Named(row).text(&[name]);
-    let user = text("User_name").filter(|user| !user.is_empty());
-    Ok(user.zip(text("User_password")).map(|(user, password)| Account { user, password: password.into() }))
 }
 
 #[cfg(test)]

@@ -241,6 +241,3 @@ pub struct Queries {
     /// Query for the replication lag in seconds.
     pub lag: Option<String>,
 }
-
-/// Shared handle to options that can change at runtime. A changed Secret applies from the next connection.
-pub type Shared = Arc<tokio::sync::watch::Receiver<Arc<Options>>>;

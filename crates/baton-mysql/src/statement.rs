@@ -79,15 +79,11 @@ impl Database {
         }
     }
 
-    /// Runs `statement` with `values` bound to its `?` placeholders, and returns the number of affected rows.
+    /// Runs `statement` with `values` bound to its `?` placeholders, passes each row of each result to `each`, and
+    /// returns the number of affected rows.
     ///
     /// # Errors
     /// [`SessionError`]. After a timeout (`Silent`), the statement may have been executed.
-    pub async fn run(&self, statement: &str, values: Vec<String>, limit: Duration) -> Result<u64, SessionError> {
-        self.run_with_rows(statement, values, limit, drop).await
-    }
-
-    /// Like [`Self::run`], and passes each row of each result to `each`.
     pub async fn run_with_rows(
         &self,
         statement: &str,
@@ -119,25 +115,6 @@ impl Database {
             Ok(usize::from(placeholders))
         };
         within("the statement", limit, prepare).await?
-    }
-
-    /// Returns the first `most` rows of `query`, each as a map from column name to text. NULL values are omitted.
-    pub async fn rows(
-        &self,
-        query: &str,
-        most: usize,
-        limit: Duration,
-    ) -> Result<Vec<BTreeMap<String, String>>, SessionError> {
-        let mut rows: Vec<BTreeMap<String, String>> = Vec::new();
-        let each = |cells: Vec<(String, Option<String>)>| {
-            let wanted = rows.len() < most;
-            if wanted {
-                rows.push(cells.into_iter().filter_map(|(name, value)| Some((name, value?))).collect());
-            }
-            wanted
-        };
-        self.each_row(query, limit, each).await?;
-        Ok(rows)
     }
 
     /// Passes each row of `query` to `each` as it arrives, until `each` returns false. NULL is `None`.

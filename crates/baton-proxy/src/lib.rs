@@ -21,7 +21,6 @@ mod channel;
 mod connection;
 pub mod control;
 mod decide;
-pub mod fuzz;
 mod pace;
 mod plan;
 mod protocol;
@@ -29,6 +28,7 @@ mod proxy;
 mod registry;
 mod scan;
 mod session;
+pub mod testing;
 mod upstream;
 
 pub use proxy::{Peers, Proxy};

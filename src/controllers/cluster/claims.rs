@@ -79,14 +79,6 @@ impl Duplicate {
     }
 }
 
-/// Grants names, servers and routes to the oldest `MysqlCluster` of each namespace that asks for them, as if none owned
-/// anything yet. Returns the rejected objects with the reason.
-pub fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterKey, Duplicate> {
-    let mut by_age: Vec<_> = claimants.iter().collect();
-    by_age.sort_by_key(|(key, claimant)| (&key.namespace, claimant.created, &claimant.uid));
-    by_age.chunk_by(|(one, _), (other, _)| one.namespace == other.namespace).flat_map(grant_in_order).collect()
-}
-
 /// Grants names, servers and routes to the objects of one namespace in the given order. Returns the rejected objects.
 fn grant_in_order(claimants: &[(&ClusterKey, &Claimant)]) -> BTreeMap<ClusterKey, Duplicate> {
     let mut names: BTreeMap<&String, &ClusterKey> = BTreeMap::new();
@@ -242,6 +234,15 @@ mod tests {
         }
     }
 
+    /// Returns the conflicts once every object has made its ownership claim.
+    fn verdicts(claimants: &BTreeMap<ClusterKey, Claimant>) -> BTreeMap<ClusterKey, Duplicate> {
+        let claims = Claims::default();
+        for (key, wanted) in claimants {
+            claims.claim(key, wanted.clone());
+        }
+        claimants.iter().filter_map(|(key, wanted)| Some((key.clone(), claims.claim(key, wanted.clone())?))).collect()
+    }
+
     fn rejected(claimants: &[(&str, Claimant)]) -> Vec<(String, &'static str)> {
         let claimants = claimants.iter().map(|(name, claimant)| (key(name), claimant.clone())).collect();
         verdicts(&claimants).iter().map(|(key, duplicate)| (key.name.clone(), duplicate.category())).collect()
@@ -287,9 +288,7 @@ mod tests {
     fn claims_do_not_cross_namespaces() {
         let same = |created| claimant(created, "shop", &["db-1:3306"], Some("DNS name shop.example"));
         let other = ClusterKey { namespace: "other".to_owned(), name: "b".to_owned() };
-        assert_eq!(verdicts(&[(key("a"), same(1)), (other.clone(), same(2))].into()), BTreeMap::new());
-        let claims = Claims::default();
-        assert_eq!((claims.claim(&key("a"), same(1)), claims.claim(&other, same(2))), (None, None));
+        assert_eq!(verdicts(&[(key("a"), same(1)), (other, same(2))].into()), BTreeMap::new());
     }
 
     #[test]

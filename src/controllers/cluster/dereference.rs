@@ -9,7 +9,7 @@ use crate::{
     v1alpha1::MysqlClusterSpec,
 };
 
-pub use crate::controllers::model::pods::{Place, Places, PodServer, servers_of};
+pub(crate) use crate::controllers::model::pods::{Place, Places, PodServer, servers_of};
 
 /// The keys of the credentials Secret.
 const ACCOUNT_KEYS: [&str; 4] = ["username", "password", "replication-username", "replication-password"];

@@ -44,7 +44,7 @@ impl From<SecretError> for ReadError {
 }
 
 /// Loads the desired state of the cluster to which the `MysqlFailover` `name` belongs.
-pub async fn of_record(client: &Client, namespace: &str, name: &str) -> Result<Desired, ReadError> {
+pub(crate) async fn of_record(client: &Client, namespace: &str, name: &str) -> Result<Desired, ReadError> {
     let records: Api<MysqlFailover> = Api::namespaced(client.clone(), namespace);
     let record = call("read the MysqlFailover", records.get(name)).await?;
     Box::pin(of_cluster(client, namespace, &record.spec.cluster_name)).await

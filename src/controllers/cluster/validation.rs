@@ -85,9 +85,6 @@ pub enum Invalid {
     /// An entry of `discovery.networks` is not a network.
     #[error("spec.discovery.networks: {0}")]
     Network(#[from] NetworkError),
-    /// A hook is invalid.
-    #[error("spec.hooks: {0}")]
-    Hook(String),
     /// `spec.podSelector` is invalid, or its pods cannot be listed or exceed a limit.
     #[error("spec.podSelector cannot be used: {0}")]
     Selector(String),
@@ -120,8 +117,7 @@ impl Invalid {
             | Self::Pattern { .. }
             | Self::Limit(_)
             | Self::Network(_)
-            | Self::Selector(_)
-            | Self::Hook(_) => "InvalidSpec",
+            | Self::Selector(_) => "InvalidSpec",
             Self::Secret(error) => error.category(),
             Self::Unusable { category, .. } => category,
             Self::Duplicate(duplicate) => duplicate.category(),

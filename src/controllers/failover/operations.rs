@@ -21,13 +21,13 @@ use crate::{
     },
 };
 
-pub use baton_client::render::operation::wanted;
+pub(crate) use baton_client::render::operation::wanted;
 
 /// Longest message in a `MysqlOperation` status, in bytes.
 const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Returns the unfinished operations of `cluster`, oldest first.
-pub fn open(operations: &[MysqlOperation], records: &[MysqlFailover], cluster: &str) -> Vec<Operation> {
+pub(crate) fn open(operations: &[MysqlOperation], records: &[MysqlFailover], cluster: &str) -> Vec<Operation> {
     let mut open: Vec<_> =
         operations.iter().filter(|object| object.spec.cluster_name == cluster && !is_finished(object)).collect();
     open.sort_by_key(|object| (object.creation_timestamp().map(|time| time.0), object.name_any()));

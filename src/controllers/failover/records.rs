@@ -10,16 +10,16 @@
 //! docs/design.md, "Failing over", rule 1.
 
 mod create;
-pub mod executor;
+pub(crate) mod executor;
 pub(crate) mod finalizer;
 mod first_start;
-pub mod hooks;
-pub mod membership;
+pub(crate) mod hooks;
+pub(crate) mod membership;
 pub(crate) mod pods;
-pub mod rebuild;
+pub(crate) mod rebuild;
 mod requests;
 
-pub use baton_client::records::{history, translate};
+pub use baton_client::records::history;
 
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ const RETENTION_MIN: SignedDuration = SignedDuration::from_mins(15);
 ///
 /// An object that a user named explicitly is never deleted. Applying its manifest again would recreate it and repeat
 /// the action.
-pub fn surplus<'a, K: ResourceExt>(finished: &[(&'a K, &[Condition])], keep: u32, now: Timestamp) -> Vec<&'a K> {
+pub(crate) fn surplus<'a, K: ResourceExt>(finished: &[(&'a K, &[Condition])], keep: u32, now: Timestamp) -> Vec<&'a K> {
     let generated = |object: &K| object.meta().generate_name.as_ref().is_some_and(|prefix| !prefix.is_empty());
     let ended = |conditions: &[Condition]| conditions.iter().map(|condition| condition.last_transition_time.0).max();
     let generated = finished.iter().filter(|(object, _)| generated(object));
@@ -36,7 +36,7 @@ pub fn surplus<'a, K: ResourceExt>(finished: &[(&'a K, &[Condition])], keep: u32
 ///
 /// # Errors
 /// [`CallError`]. An object that is already gone is not an error.
-pub async fn remove<K>(api: &Api<K>, objects: &[&K]) -> Result<(), CallError>
+pub(crate) async fn remove<K>(api: &Api<K>, objects: &[&K]) -> Result<(), CallError>
 where
     K: ResourceExt + Clone + DeserializeOwned + Debug,
 {

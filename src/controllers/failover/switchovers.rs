@@ -67,7 +67,7 @@ pub(crate) fn switches_over_on_deletion(labels: &BTreeMap<String, String>) -> bo
 }
 
 /// Returns the switchovers of `cluster` that are due and have not started, oldest first.
-pub fn requests(
+pub(crate) fn requests(
     switchovers: &[MysqlSwitchover],
     records: &[MysqlFailover],
     cluster: &str,

@@ -1,6 +1,6 @@
 //! Reads the spec of a `MysqlFleet` and the Secret of its inventory source, and writes its status.
 
-use std::{collections::BTreeMap, convert::Infallible, sync::OnceLock, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -98,24 +98,16 @@ impl Source {
 }
 
 /// A `MysqlFleet` object.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Fleet {
     /// The trimmed object, in which each field of the template is a string of JSON.
     object: MysqlFleet,
-    /// The result of [`Fleet::template`], once it has been called.
-    template: OnceLock<Map<String, Value>>,
-}
-
-impl PartialEq for Fleet {
-    fn eq(&self, other: &Self) -> bool {
-        self.object == other.object
-    }
 }
 
 impl Fleet {
     /// Skips a fleet that cannot be parsed, so that it does not stop other fleets. Its status has the error.
     pub(crate) fn parsed(guard: FleetObject) -> Option<Self> {
-        guard.0.ok().map(|object| Self { object, template: OnceLock::new() })
+        guard.0.ok().map(|object| Self { object })
     }
 
     /// Returns the namespace and name.
@@ -128,11 +120,6 @@ impl Fleet {
         self.object.metadata.generation
     }
 
-    /// Returns `metadata.uid`.
-    pub fn uid(&self) -> String {
-        self.object.uid().unwrap_or_default()
-    }
-
     /// Checks whether the status does not reflect the current generation of the spec yet.
     pub fn is_new(&self) -> bool {
         self.object.status.as_ref().and_then(|status| status.observed_generation) != self.object.metadata.generation
@@ -143,20 +130,15 @@ impl Fleet {
         Duration::from_millis(self.object.spec.interval.as_ms()).max(INTERVAL_MIN)
     }
 
-    /// Returns `spec.template`, the spec fields that all clusters of the fleet share.
-    pub fn template(&self) -> &Map<String, Value> {
-        self.template.get_or_init(|| self.parse_template())
-    }
-
-    /// Like [`Fleet::template`], but does not keep the result. It can take a hundred times the memory of its text, so it
-    /// must not be held while a task waits.
+    /// Returns `spec.template`, the spec fields that all clusters of the fleet share. The result can take a hundred times
+    /// the memory of its text, so it must not be held while a task waits.
     pub(crate) fn parse_template(&self) -> Map<String, Value> {
         let fields = self.object.spec.template.iter();
         fields.filter_map(|(name, text)| Some((name.clone(), serde_json::from_str(text.as_str()?).ok()?))).collect()
     }
 
-    /// Returns a message that names the size limit that the template exceeds, if any. [`Fleet::template`] is empty in
-    /// that case.
+    /// Returns a message that names the size limit that the template exceeds, if any. [`Fleet::parse_template`] is
+    /// empty in that case.
     pub(crate) fn excess(&self) -> Option<&str> {
         cache::excess(&self.object.metadata)
     }

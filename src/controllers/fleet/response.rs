@@ -7,28 +7,16 @@ use super::{
     json::{Kind, entries, kind, text},
     paging::Hints,
 };
-use crate::core::fleet::{Inventory, Reader, column};
+use crate::core::fleet::{Reader, column};
 
 /// Maximum size of a response, in bytes.
 pub(crate) const RESPONSE_MAX: usize = 16 << 20;
 /// Maximum number of columns in a row. MySQL has the same limit.
 const COLUMNS_MAX: usize = 4096;
 
-/// Parses a complete inventory from the body of one response. `pointer` is the JSON pointer of the array of rows.
-///
-/// # Errors
-/// The reason why the body is no inventory, or the limit that it exceeds.
-pub fn parse(body: &[u8], pointer: &str) -> Result<Inventory, String> {
-    let mut reader = Reader::default();
-    let page = read(body, None, pointer, &mut reader)?;
-    let mut inventory = reader.finish();
-    inventory.warnings.extend(page.warning);
-    Ok(inventory)
-}
-
 /// The content of an inventory's HTTP response other than its rows.
 #[derive(Debug)]
-pub(super) struct Page {
+pub struct Page {
     pub(super) hints: Hints,
     pub(super) warning: Option<String>,
 }
@@ -41,8 +29,12 @@ pub(super) fn too_long() -> String {
     )
 }
 
-/// Adds the rows of one response to `reader`. `charset` is the parameter of its `Content-Type`.
-pub(super) fn read(body: &[u8], charset: Option<&str>, pointer: &str, reader: &mut Reader) -> Result<Page, String> {
+/// Adds the rows of one response to `reader`. `charset` is the parameter of its `Content-Type`, and `pointer` is the
+/// JSON pointer of the array of rows.
+///
+/// # Errors
+/// The reason why the body is no inventory, or the limit that it exceeds.
+pub fn read(body: &[u8], charset: Option<&str>, pointer: &str, reader: &mut Reader) -> Result<Page, String> {
     if body.len() > RESPONSE_MAX {
         return Err(too_long());
     }

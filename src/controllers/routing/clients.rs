@@ -1,6 +1,6 @@
 //! Routes clients to the primary through systems outside Kubernetes: Consul, DNS, HAProxy and ProxySQL.
 
-pub mod consul;
+pub(crate) mod consul;
 pub mod dns;
-pub mod haproxy;
-pub mod proxysql;
+pub(crate) mod haproxy;
+pub(crate) mod proxysql;

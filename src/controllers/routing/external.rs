@@ -10,7 +10,9 @@ use tokio::time::timeout;
 use super::clients::{consul::ConsulKeys, dns};
 use crate::k8s::secrets::{Loaded, SecretError, fetch};
 
-pub use crate::controllers::model::routes::{ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute};
+pub(crate) use crate::controllers::model::routes::{
+    ConsulRoute, DnsRoute, ExternalRoutes, HaProxyRoute, ProxySqlRoute,
+};
 
 /// Longest wait for reading a route's Secret again. After that, the cached copy is used.
 const REREAD_TIMEOUT: Duration = Duration::from_millis(300);

@@ -3,12 +3,12 @@
 //! and a failover leaves them alone. The Service then has a selector for them.
 //!
 //! The Service is created in advance ([`Routing::ensure`]), so a failover only patches the EndpointSlice
-//! ([`Routing::publish`]). An object that is already correct is not written again (I12). A Service with the requested
+//! ([`Routing::publish_if`]). An object that is already correct is not written again (I12). A Service with the requested
 //! name that Baton does not own is never modified.
 
 mod details;
-pub mod leftover;
-pub mod objects;
+pub(crate) mod leftover;
+pub(crate) mod objects;
 pub(crate) mod options;
 pub mod readers;
 pub(crate) mod selector;
@@ -169,7 +169,7 @@ impl Routing {
         }
     }
 
-    /// Replaces the set of servers whose pods are being deleted. The next [`Self::publish`] marks such a server's
+    /// Replaces the set of servers whose pods are being deleted. The next [`Self::publish_if`] marks such a server's
     /// endpoint as terminating.
     fn set_leaving(&self, servers: impl IntoIterator<Item = ServerAddr>) {
         *self.leaving() = servers.into_iter().collect();
@@ -185,7 +185,7 @@ impl Routing {
         self.details.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sets the kind of endpoints for the next [`Self::publish`].
+    /// Sets the kind of endpoints for the next [`Self::publish_if`].
     pub(crate) fn set_front(&self, front: Front) {
         if let Front::Proxies(proxies) = &front {
             self.details().set_proxies(proxies);
@@ -203,11 +203,6 @@ impl Routing {
 
     fn is_terminating(&self, primary: Option<&ServerAddr>) -> bool {
         primary.is_some_and(|primary| self.leaving().contains(primary))
-    }
-
-    /// Returns the Service settings with which this router was created.
-    pub fn config(&self) -> &ServiceConfig {
-        &self.config
     }
 
     /// Creates or updates the Service if needed, and refreshes the cached state of its EndpointSlices.
@@ -254,18 +249,12 @@ impl Routing {
     /// Points the Service to `primary`, or removes its endpoint for `None`. Writes nothing if the slices are already
     /// correct.
     ///
-    /// # Errors
-    /// [`RoutingError`]. With [`RoutingError::NotAnAddress`], the endpoint has been removed.
-    pub async fn publish(&self, primary: Option<&ServerAddr>) -> Result<(), RoutingError> {
-        self.publish_if(primary, || true).await.map(|_| ())
-    }
-
-    /// Publishes `primary` only if `is_current` returns true after this call has acquired the lock. A failover may have made
-    /// the request obsolete while it waited. Returns whether it published.
+    /// Publishes only if `is_current` returns true after this call has acquired the lock. A failover may have made the
+    /// request obsolete while it waited. Returns whether it published.
     ///
     /// # Errors
-    /// As [`Self::publish`].
-    pub(crate) async fn publish_if(
+    /// [`RoutingError`]. With [`RoutingError::NotAnAddress`], the endpoint has been removed.
+    pub async fn publish_if(
         &self,
         primary: Option<&ServerAddr>,
         is_current: impl Fn() -> bool + Send,
@@ -416,14 +405,6 @@ impl Routing {
         self.apply(&self.slice(family, primary, leaving)).await?;
         *published.of(family) = SliceState::PointsTo(primary.cloned(), leaving);
         Ok(())
-    }
-
-    /// Removes the endpoint of the Service, so that clients reach no server through it.
-    ///
-    /// # Errors
-    /// As [`Self::publish`].
-    pub async fn withdraw(&self) -> Result<(), RoutingError> {
-        self.publish(None).await
     }
 }
 

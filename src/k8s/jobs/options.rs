@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-pub use k8s_openapi::api::core::v1::{PodSecurityContext, ResourceRequirements};
+pub(crate) use k8s_openapi::api::core::v1::{PodSecurityContext, ResourceRequirements};
 use k8s_openapi::{
     api::core::v1::{Affinity, PodSpec, Toleration},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -104,7 +104,7 @@ impl PodOptions {
 ///
 /// # Errors
 /// Returns a message if the text is not a JSON object of the type, or has an unknown top-level field.
-pub fn parse<T: DeserializeOwned + Serialize>(text: &str) -> Result<T, String> {
+pub(crate) fn parse<T: DeserializeOwned + Serialize>(text: &str) -> Result<T, String> {
     let given: Map<String, Value> =
         serde_json::from_str(text).map_err(|error| format!("expected a JSON object: {error}"))?;
     let parsed: T = serde_json::from_str(text).map_err(|error| error.to_string())?;

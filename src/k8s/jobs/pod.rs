@@ -73,12 +73,12 @@ pub struct Program {
 }
 
 /// Builds an environment variable with a literal value.
-pub fn text(name: &str, value: impl Into<String>) -> EnvVar {
+pub(crate) fn text(name: &str, value: impl Into<String>) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some(value.into()), value_from: None }
 }
 
 /// Builds an environment variable that is read from `key` of the Secret `of`.
-pub fn secret(name: &str, of: &str, key: &str) -> EnvVar {
+pub(crate) fn secret(name: &str, of: &str, key: &str) -> EnvVar {
     let selector = SecretKeySelector { key: key.to_owned(), name: of.to_owned(), optional: None };
     let source = EnvVarSource { secret_key_ref: Some(selector), ..EnvVarSource::default() };
     EnvVar { name: name.to_owned(), value: None, value_from: Some(source) }
@@ -93,7 +93,7 @@ pub(crate) fn optional_secret(name: &str, of: &str, key: &str) -> EnvVar {
 }
 
 /// Builds the pod that runs `program`.
-pub fn of(setup: &Setup, program: &Program) -> PodSpec {
+pub(crate) fn of(setup: &Setup, program: &Program) -> PodSpec {
     let secrets = setup.pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     PodSpec {
         containers: vec![container(setup, program)],
@@ -131,7 +131,7 @@ pub(crate) fn restricted_container_context() -> SecurityContext {
 
 /// Returns the memory-backed volume for `/tmp`. The MySQL driver reads certificates from files, and these must not
 /// reach a disk.
-pub fn tmp() -> Volume {
+pub(crate) fn tmp() -> Volume {
     Volume {
         name: "tmp".to_owned(),
         empty_dir: Some(EmptyDirVolumeSource {
@@ -177,7 +177,7 @@ fn container(setup: &Setup, program: &Program) -> Container {
 }
 
 /// Builds a mount of the volume `name` at `path`.
-pub fn mount(name: &str, path: &str, writable: bool) -> VolumeMount {
+pub(crate) fn mount(name: &str, path: &str, writable: bool) -> VolumeMount {
     VolumeMount {
         name: name.to_owned(),
         mount_path: path.to_owned(),

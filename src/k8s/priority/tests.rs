@@ -254,7 +254,7 @@ impl Journal for FakePorts {
         Box::pin(self.records.members(from, to)).await
     }
     async fn route(&self, primary: Option<&ServerAddr>) -> Result<(), JournalError> {
-        let result = self.routing.publish(primary).await;
+        let result = self.routing.publish_if(primary, || true).await.map(drop);
         // Clients can also be routed just before the new primary becomes writable.
         let is_writable =
             |addr: &ServerAddr| self.servers.lock().unwrap().server(addr.host()).observation.settings.writable();

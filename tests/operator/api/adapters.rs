@@ -138,7 +138,7 @@ async fn routing_maintains_service_and_endpoint_slice() {
     routing.ensure().await.unwrap();
     let slices: Api<EndpointSlice> = test_namespace.api();
     for server in ["10.0.0.1:3306", "10.0.0.2:3307", "[2001:db8::1]:3306", "10.0.0.3:3306"] {
-        routing.publish(Some(&addr(server))).await.unwrap();
+        routing.publish_if(Some(&addr(server)), || true).await.unwrap();
         let all = slices.list(&kube::api::ListParams::default()).await.unwrap();
         let endpoints: Vec<_> = all.iter().flat_map(|slice| slice.endpoints.iter().flatten()).collect();
         assert_eq!(endpoints.len(), 1, "{endpoints:?}");
@@ -147,9 +147,9 @@ async fn routing_maintains_service_and_endpoint_slice() {
     let before = slices.get("shop-primary-baton").await.unwrap().resource_version();
     let restarted = Routing::new(&test_namespace.client, test_namespace.key.clone(), &uid, service_spec);
     restarted.ensure().await.unwrap();
-    restarted.publish(Some(&addr("10.0.0.3:3306"))).await.unwrap();
+    restarted.publish_if(Some(&addr("10.0.0.3:3306")), || true).await.unwrap();
     assert_eq!(slices.get("shop-primary-baton").await.unwrap().resource_version(), before);
-    restarted.withdraw().await.unwrap();
+    restarted.publish_if(None, || true).await.unwrap();
     let left = slices.get("shop-primary-baton").await.unwrap().endpoints;
     assert!(left.unwrap_or_default().is_empty());
     check_replica_service(&test_namespace, &uid).await;

@@ -30,11 +30,11 @@ pub use failover::{
     DataLoss, Detection, Durability, DurabilityMode, Executor, Failover, Mode, OldPrimary, ReadOnlyPrimary, Rebuild,
     ReplicationSettings, Tier, WriteCanary,
 };
-pub use hooks::{Hook, Rfc2136};
+pub use hooks::Hook;
 pub use instances::Instances;
 pub use promotion::{Promotion, PromotionMatch, PromotionRule, PromotionRuleEntry, RelayLog, Within};
 pub use repair::{Repair, RepairMode};
-pub use routing::{Consul, HaProxy, Proxy, ProxySql, Routing};
+pub use routing::{Consul, HaProxy, ProxySql, Routing};
 pub use servers::{Addresses, Credentials, DiscoverFrom, Discovery, Queries, Server, Tls, TlsMode};
 pub use status::{
     AcknowledgedStatus, AnalysisStatus, EventReference, ExportState, ExportStatus, ExtraStatus, FailoverSummary,

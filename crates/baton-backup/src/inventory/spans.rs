@@ -20,13 +20,6 @@ use crate::{
 /// Number of segment names that are kept at each end of a span. The outermost readable ones become its ends.
 const ENDS: usize = 8;
 
-/// The names that a span keeps.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Detail {
-    AllNames,
-    Ends,
-}
-
 /// The objects of one segment.
 #[derive(Debug, Default)]
 struct Listed {
@@ -61,12 +54,12 @@ struct Groups {
 impl Groups {
     /// Adds the segments with one sequence number. Two archivers or two attempts can produce several, and each of those
     /// becomes a span of its own.
-    fn add(&mut self, sequence: u64, mut names: Vec<String>, detail: Detail) {
+    fn add(&mut self, sequence: u64, mut names: Vec<String>) {
         let single = names.len() == 1;
         match self.all.last_mut().filter(|_| single && self.expected == Some(sequence)) {
             Some(group) => {
                 group.append(&mut names);
-                if detail == Detail::Ends && group.len() > 2 * ENDS {
+                if group.len() > 2 * ENDS {
                     group.remove(ENDS);
                 }
             }
@@ -80,7 +73,6 @@ impl Groups {
 pub(super) async fn scan(
     repository: &Repository,
     numbers: RangeInclusive<u64>,
-    detail: Detail,
     damage: &mut Vec<String>,
 ) -> Result<Vec<Span>> {
     let (mut groups, mut pages) = (Groups::default(), repository.pages(SEGMENTS, &segments::start(*numbers.start())));
@@ -92,13 +84,13 @@ pub(super) async fn scan(
                 break 'listing;
             }
             if sequence != current {
-                groups.add(current, complete(repository, std::mem::take(&mut listed), damage).await?, detail);
+                groups.add(current, complete(repository, std::mem::take(&mut listed), damage).await?);
                 current = sequence;
             }
             listed.entry(stem.to_owned()).or_default().add(&name, bytes);
         }
     }
-    groups.add(current, complete(repository, listed, damage).await?, detail);
+    groups.add(current, complete(repository, listed, damage).await?);
     let reads = Vec::from_iter(groups.all.iter().map(|names| span(repository, names)));
     let (mut reads, mut spans) = (stream::iter(reads).buffered(READS), Vec::new());
     while let Some(read) = reads.next().await {
@@ -164,13 +156,13 @@ mod tests {
     fn spans_end_at_missing_and_at_repeated_numbers() {
         let mut groups = Groups::default();
         for (sequence, names) in [(1, "1-a"), (2, "2-a"), (3, ""), (4, "4-a"), (5, "5-a 5-b"), (6, "6-a"), (7, "7-a")] {
-            groups.add(sequence, names.split_whitespace().map(str::to_owned).collect(), Detail::Ends);
+            groups.add(sequence, names.split_whitespace().map(str::to_owned).collect());
         }
         assert_eq!(
             Vec::from_iter(groups.all.iter().map(|it| it.join(" "))),
             ["1-a 2-a", "4-a", "5-a", "5-b", "6-a 7-a"]
         );
-        (8..1000).for_each(|sequence| groups.add(sequence, vec![sequence.to_string()], Detail::Ends));
+        (8..1000).for_each(|sequence| groups.add(sequence, vec![sequence.to_string()]));
         assert!(
             matches!(&groups.all[4][..], [first, middle @ .., last] if first == "6-a" && last == "999" && middle.len() < 20)
         );

@@ -10,7 +10,7 @@ use crate::{
     format::{self, Backup, FORMAT, History, Segment},
     head::{self, End},
     histories::Opened,
-    inventory::{self, Detail},
+    inventory,
     plan::{Plan, Target},
     repository::Repository,
     segments::{self, LAST},
@@ -66,7 +66,7 @@ pub async fn plan(repository: &Repository, executed: &GtidSet, from: u64) -> Res
     let (void, end) = (catalog.void(), catalog.end().map_or(LAST, |end| end.sequence));
     let needed = |segment: &Segment| !executed.contains(&void.surviving(&segment.end));
     let first = *segments::bisect(repository, from.min(end)..=end, WIDTH, needed).await?.start();
-    inventory::add_spans(repository, &mut catalog, first..=LAST, Detail::Ends).await?;
+    inventory::add_spans(repository, &mut catalog, first..=LAST).await?;
     // The server takes the place of a backup.
     let manifest = Backup {
         format: FORMAT,

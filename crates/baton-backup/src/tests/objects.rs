@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::{at, backup, position, set};
 use crate::{
     Kind, Progress, data,
-    format::{self, Backup, FORMAT, Head, History, Position, Segment},
+    format::{self, Backup, FORMAT, History, Position, Segment},
     inventory, locate,
     plan::Target,
     prune,
@@ -18,6 +18,11 @@ use crate::{
     retention::Retention,
     store::Location,
 };
+
+/// Returns a stored head without a checkpoint.
+fn head(end: &Position) -> serde_json::Value {
+    serde_json::json!({ "format": FORMAT, "end": end })
+}
 
 fn key() -> String {
     format!("# created by age-keygen\n{}\n", Identity::generate().to_string().expose_secret())
@@ -82,7 +87,7 @@ async fn damaged_part_is_detected_before_it_is_used() {
         let error = fetch(&repository, &manifest).await.unwrap_err();
         assert!(error.kind == Kind::BackupUnusable && error.message.contains(expected), "{error}");
     }
-    let refusal = inventory::load(&repository).await.unwrap().plans(&Target::Latest).unwrap_err();
+    let refusal = inventory::outline(&repository).await.unwrap().plans(&Target::Latest).unwrap_err();
     assert!(refusal.message.ends_with("backup b010 is unusable: some of its objects are missing or truncated"));
 }
 
@@ -93,7 +98,7 @@ async fn backup_needs_its_key_and_an_added_key_does_not_hide_it() {
     for wrong in [None, Some(new.as_str())] {
         let repository = open(folder.path(), wrong);
         assert_eq!(fetch(&repository, &manifest).await.unwrap_err().kind, Kind::InvalidSettings);
-        let refusal = inventory::load(&repository).await.unwrap().plans(&Target::Latest).unwrap_err();
+        let refusal = inventory::outline(&repository).await.unwrap().plans(&Target::Latest).unwrap_err();
         assert!(refusal.message.contains("it is encrypted for age1"), "{refusal}");
     }
     assert_eq!(fetch(&open(folder.path(), Some(&(new + &old))), &manifest).await.unwrap(), content);
@@ -106,10 +111,10 @@ async fn newer_format_is_refused_and_a_broken_manifest_is_reported() {
     let repository = open(folder.path(), None);
     store(&repository, backup(10, "1-10"), 64).await;
     repository.put("backups/b020/manifest.json", "{\"format\": 1, \"id").await.unwrap();
-    let catalog = inventory::load(&repository).await.unwrap();
+    let catalog = inventory::outline(&repository).await.unwrap();
     assert!(catalog.backups.len() == 1 && catalog.damage[0].contains("b020/manifest.json is not a valid manifest"));
     repository.put("backups/b020/manifest.json", "{\"format\": 2}").await.unwrap();
-    assert_eq!(inventory::load(&repository).await.unwrap_err().kind, Kind::UnsupportedFormat);
+    assert_eq!(inventory::outline(&repository).await.unwrap_err().kind, Kind::UnsupportedFormat);
 }
 
 #[tokio::test]
@@ -146,7 +151,7 @@ async fn pruning_deletes_only_what_no_restore_in_the_window_reads() {
     for sequence in 2..=10 {
         store_segment(&repository, sequence, 32).await;
     }
-    repository.write(format::HEAD, &Head { format: FORMAT, end: position(10, "1-50", 60) }).await.unwrap();
+    repository.write(format::HEAD, &head(&position(10, "1-50", 60))).await.unwrap();
     for (time, gtids) in [(12, "1-12"), (22, "1-22"), (42, "1-42")] {
         store(&repository, backup(time, gtids), 64).await;
     }
@@ -154,10 +159,10 @@ async fn pruning_deletes_only_what_no_restore_in_the_window_reads() {
 
     let retention = Retention { window_ms: 15_000, min_backups: 1 };
     for deletes in [true, false] {
-        let catalog = inventory::load(&repository).await.unwrap();
+        let catalog = inventory::outline(&repository).await.unwrap();
         assert_eq!(prune::run(&repository, &catalog, retention).await, Ok(deletes));
     }
-    let catalog = inventory::load(&repository).await.unwrap();
+    let catalog = inventory::outline(&repository).await.unwrap();
     let [range] = catalog.ranges()[..] else { panic!("{catalog:?}") };
     assert_eq!((range.from, range.until, &catalog.spans[0].after), (at(22), at(60), &set("1-20")));
     assert_eq!(fs::read_dir(folder.path().join("p/backups")).unwrap().count(), 2);
@@ -172,11 +177,11 @@ async fn archive_stays_for_the_window_when_the_primary_has_lost_all_data() {
         store_segment(&repository, sequence, 32).await;
     }
     let end = Position { void: vec![set("1-20")], ..position(6, "100", 90) };
-    repository.write(format::HEAD, &Head { format: FORMAT, end }).await.unwrap();
+    repository.write(format::HEAD, &head(&end)).await.unwrap();
     store(&repository, backup(7, "1-7"), 64).await;
     store(&repository, Backup { timeline: 1, ..backup(80, "100") }, 64).await;
     for (window_ms, objects) in [(75_000, 6), (10_000, 0)] {
-        let catalog = inventory::load(&repository).await.unwrap();
+        let catalog = inventory::outline(&repository).await.unwrap();
         prune::run(&repository, &catalog, Retention { window_ms, min_backups: 1 }).await.unwrap();
         assert_eq!(fs::read_dir(folder.path().join("p/binlog")).map_or(0, Iterator::count), objects);
     }
@@ -190,7 +195,7 @@ async fn segment_without_one_of_its_parts_ends_the_range() {
     store_segment(&repository, 2, 32).await;
     let stem = store_segment(&repository, 3, 9 << 20).await;
     store_segment(&repository, 4, 32).await;
-    let until = async || inventory::load(&repository).await.unwrap().ranges()[0].until;
+    let until = async || inventory::outline(&repository).await.unwrap().ranges()[0].until;
     for index in [0, 1] {
         assert_eq!(until().await, at(20));
         let part = folder.path().join("p").join(format::part_name(&stem, false, index));
@@ -218,7 +223,7 @@ async fn updated_outline_and_partial_catalogs_agree_with_the_whole_one() {
         let retention = Retention { window_ms: 5_000_000, min_backups: 1 };
         prune::run(&repository, &inventory::refresh(&repository, &outline).await.unwrap(), retention).await.unwrap();
         outline = inventory::refresh(&repository, &outline).await.unwrap();
-        assert_eq!(shape(&outline), shape(&inventory::load(&repository).await.unwrap()));
+        assert_eq!(shape(&outline), shape(&inventory::outline(&repository).await.unwrap()));
     }
     for target in [Target::Latest, Target::Time(at(199)), Target::Time(at(3600)), Target::Before(set("5000"))] {
         let near = locate::near(&repository, &target, &[]).await.unwrap();
@@ -234,11 +239,11 @@ async fn deleted_history_leaves_no_object() {
         store(&repository, backup(7, "1-7"), 64).await;
         store_segment(&repository, 2, 32).await;
         finding.store(&repository, "a test").await.unwrap();
-        repository.write(format::HEAD, &Head { format: FORMAT, end: position(2, "1-10", 10) }).await.unwrap();
+        repository.write(format::HEAD, &head(&position(2, "1-10", 10))).await.unwrap();
     }
     prune::history(&prefix.history("shop-1")).await.unwrap();
     assert!(!folder.path().join("p/shop-1").exists());
-    assert_eq!(inventory::load(&prefix.history("shop-2")).await.unwrap().findings, [finding]);
+    assert_eq!(inventory::outline(&prefix.history("shop-2")).await.unwrap().findings, [finding]);
 }
 
 /// ext4 creates this directory for root alone: <https://man7.org/linux/man-pages/man8/mklost+found.8.html>.

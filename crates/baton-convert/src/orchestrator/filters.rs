@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use baton_core::fleet::Listed;
 use regex::bytes::RegexSet;
 
-use crate::pattern::{compile_all, found, glob};
+use crate::pattern::compile_all;
 
 /// Whether a filter selects a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,11 +20,6 @@ pub enum Selected {
     No,
     /// The result depends on which server is the primary.
     Perhaps,
-}
-
-/// Determines whether any of the filters selects the cluster.
-pub fn selected(filters: &[String], cluster: &Listed) -> Selected {
-    Filters::new(filters).map_or(Selected::No, |filters| filters.select(cluster))
 }
 
 /// A list of filters, compiled once for all clusters.
@@ -69,13 +64,6 @@ impl Filters {
     }
 }
 
-/// Converts a host filter to an equivalent glob. If there is no such glob, returns the cluster's hosts that match the
-/// filter.
-pub fn hosts(filter: &str, cluster: &Listed) -> Vec<String> {
-    let own = || cluster.servers.iter().map(|server| server.addr.host().to_owned());
-    glob(filter).map_or_else(|| own().filter(|host| found(filter, host)).collect(), |glob| vec![glob])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -83,7 +71,7 @@ mod tests {
 
     fn by(filter: &str) -> Selected {
         let clusters = listed(&["Shop=db-1,db-2:3307".parse().unwrap()], 3306).unwrap();
-        selected(&[filter.to_owned()], &clusters["shop"])
+        Filters::new(&[filter.to_owned()]).unwrap().select(&clusters["shop"])
     }
 
     #[test]

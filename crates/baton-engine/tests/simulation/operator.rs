@@ -204,7 +204,7 @@ fn start(sim: &Arc<Sim>, process: Arc<Process>, gate: &Arc<Gate>, policy: &Polic
         state.operators[process.operator].cluster_state = state.standby.map(|_| outputs.picture.subscribe())
     });
     let key = ClusterKey { namespace: "default".to_owned(), name: "shop".to_owned() };
-    let engine = Cluster::new(key.clone(), &process.identity, Arc::clone(&ports), inputs, outputs).run();
+    let engine = Cluster::new(key, &process.identity, Arc::clone(&ports), inputs, outputs).run();
     let mut tasks = Vec::new();
     if let Some(watched) = watched {
         let ((for_report, reported), (for_rebuild, rebuild_view)) = (watch::channel(None), watch::channel(None));

@@ -317,14 +317,10 @@ pub(crate) fn start_source_test(version: Version, source: &ServerAddr, token: u6
     )
 }
 
-/// Returns 1 if Baton's account can see the table that [`ACCOUNT`] reads. This is checked first, because the server
+/// Returns 1 if Baton's account can see `mysql.slave_master_info`. This is checked first, because the server
 /// would otherwise record a denied access each time.
 pub(crate) const SHOWS_ACCOUNT: &str = "SELECT COUNT(*) AS answer FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = 'mysql' AND TABLE_NAME = 'slave_master_info'";
-
-/// Selects the replication account of each channel. It returns no rows if MySQL stores the connection metadata in a
-/// file, which is possible before 8.4.
-pub const ACCOUNT: &str = "SELECT User_name, User_password FROM mysql.slave_master_info";
 
 fn tls(prefix: &str, tls: &ChannelTls) -> Vec<String> {
     let mut parts = vec![format!("{prefix}_SSL = {}", u8::from(tls.on))];

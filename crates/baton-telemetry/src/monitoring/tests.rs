@@ -90,7 +90,7 @@ fn expressions(value: &Value, into: &mut Vec<String>) {
 
 fn of_dashboards() -> Vec<String> {
     let mut found = Vec::new();
-    dashboards::all().iter().for_each(|(_, dashboard)| expressions(dashboard, &mut found));
+    super::testing::dashboards().iter().for_each(|(_, dashboard)| expressions(dashboard, &mut found));
     found
 }
 
@@ -137,7 +137,7 @@ fn every_analysis_has_an_alert_and_its_text_on_both_dashboards() {
         Rules::new("https://example.org/baton/").groups.into_iter().flat_map(|group| group.rules).collect();
     let names: BTreeSet<_> = alerts.iter().map(|rule| &rule.alert).collect();
     assert_eq!(names.len(), alerts.len(), "duplicate alert name");
-    let all = dashboards::all();
+    let all = super::testing::dashboards();
     for code in Code::ALL {
         let row = code.row();
         let alert = alerts.iter().find(|rule| rule.alert == format!("Baton{}", row.name)).unwrap();
@@ -159,7 +159,7 @@ fn every_analysis_has_an_alert_and_its_text_on_both_dashboards() {
 
 #[test]
 fn panels_fit_the_grid_and_do_not_overlap() {
-    for (name, dashboard) in dashboards::all() {
+    for (name, dashboard) in super::testing::dashboards() {
         let mut taken = BTreeSet::new();
         for panel in dashboard["panels"].as_array().unwrap() {
             let [x, y, wide, high] = ["x", "y", "w", "h"].map(|key| panel["gridPos"][key].as_u64().unwrap());

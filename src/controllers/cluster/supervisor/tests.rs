@@ -58,7 +58,7 @@ async fn endpoint_is_terminating_while_the_primary_pod_is_being_deleted() {
     let leaves = validation::Desired { leaving: [(primary.clone(), "uid".to_owned())].into(), ..stays.clone() };
     let terminating = async |engine: &Engine| {
         let routing = engine.routing.borrow().clone().unwrap();
-        routing.publish(Some(&primary)).await.unwrap();
+        routing.publish_if(Some(&primary), || true).await.unwrap();
         let slice = server.object("endpointslices", &stays.key.namespace, "shop-baton").unwrap();
         slice["endpoints"][0]["conditions"]["terminating"].clone()
     };

@@ -58,7 +58,7 @@ fn ran_of(status: &HookStatus) -> HookRunState {
 }
 
 /// Converts a hook run to its status entry.
-pub fn status_of(ran: &HookRunState) -> HookStatus {
+pub(crate) fn status_of(ran: &HookRunState) -> HookStatus {
     let (outcome, message) = match &ran.outcome {
         Outcome::Pending => (HookOutcome::Pending, None),
         Outcome::Running => (HookOutcome::Running, None),
@@ -70,7 +70,7 @@ pub fn status_of(ran: &HookRunState) -> HookStatus {
 }
 
 /// Returns the recoveries of `cluster` that have a hook run without a persisted result, each with all of its runs.
-pub fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<HookRunState>)> {
+pub(crate) fn open(records: &[MysqlFailover], cluster: &str) -> Vec<(Recovery, Vec<HookRunState>)> {
     let open = |hook: &HookStatus| matches!(hook.outcome, HookOutcome::Pending | HookOutcome::Running);
     let of = |record: &&MysqlFailover| {
         let is_open = record.status.iter().any(|status| status.hooks.iter().any(open));

@@ -79,7 +79,7 @@ fn auto_status(protection: &Protection) -> AutoStatus {
 }
 
 /// Parses `status.semiSync`. Returns `None` if it contains an invalid address.
-pub fn membership(status: &SemiSyncStatus) -> Option<Membership> {
+pub(crate) fn membership(status: &SemiSyncStatus) -> Option<Membership> {
     let ackers = status.ackers.iter().map(|text| text.parse());
     let uuids = status.uuids.iter().map(|(text, uuid)| Some((text.parse().ok()?, uuid.clone())));
     Some(Membership {

@@ -179,14 +179,14 @@ fn unmet_precondition(
 }
 
 /// Returns the rebuild state of each quarantined server that has one.
-pub fn rebuilds(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, Rebuild> {
+pub(crate) fn rebuilds(status: &MysqlClusterStatus) -> BTreeMap<ServerAddr, Rebuild> {
     let all = status.quarantined.iter();
     all.filter_map(|entry| Some((entry.address.parse().ok()?, rebuild(entry.rebuild.as_ref()?)))).collect()
 }
 
 /// Returns the servers that are being overwritten, or that may have lost their data in a failed rebuild. The primary is
 /// never included.
-pub fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
+pub(crate) fn unusable(status: &MysqlClusterStatus) -> BTreeSet<ServerAddr> {
     let primary = status.primary.as_ref().and_then(|text| text.parse().ok());
     let all =
         rebuilds(status).into_iter().filter(|(addr, rebuild)| rebuild.unusable() && primary.as_ref() != Some(addr));

@@ -7,7 +7,16 @@ use proptest::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::core::fleet::{PROBLEMS_MAX, ROWS_MAX};
+use crate::core::fleet::{Inventory, PROBLEMS_MAX, ROWS_MAX};
+
+/// Reads an inventory that has one page.
+fn parse(body: &[u8], pointer: &str) -> Result<Inventory, String> {
+    let mut reader = Reader::default();
+    let page = read(body, None, pointer, &mut reader)?;
+    let mut inventory = reader.finish();
+    inventory.warnings.extend(page.warning);
+    Ok(inventory)
+}
 
 fn sample(name: &str) -> Inventory {
     parse(&std::fs::read(format!("{}/tests/inventories/{name}.json", env!("CARGO_MANIFEST_DIR"))).unwrap(), "").unwrap()

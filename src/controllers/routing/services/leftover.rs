@@ -22,7 +22,7 @@ use crate::{
 
 /// Deletes each EndpointSlice that the `MysqlCluster` with this `key` and `uid` owns and that belongs to none of the
 /// Services in `configs`, and each that was restored from a backup. Returns the number of deleted slices.
-pub async fn remove(
+pub(crate) async fn remove(
     client: &Client,
     key: &ClusterKey,
     uid: &str,
@@ -86,7 +86,7 @@ mod tests {
             .unwrap();
         let routing = Routing::new(&server.client(), key.clone(), "uid-1", config(ServiceRole::Primary));
         routing.ensure().await.unwrap();
-        routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+        routing.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
         let there = |name| server.object("endpointslices", "default", name).is_some();
         assert!(there("db-baton-3306"), "the old slice still routes writes to a replica");
 

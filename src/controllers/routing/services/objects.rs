@@ -87,7 +87,7 @@ fn metadata(key: &ClusterKey, uid: &str, part: ServiceRole, name: String, labels
 }
 
 /// Builds the desired Service, which has no selector.
-pub fn service(key: &ClusterKey, uid: &str, config: &ServiceConfig) -> Service {
+pub(crate) fn service(key: &ClusterKey, uid: &str, config: &ServiceConfig) -> Service {
     let port = ServicePort {
         name: Some(PORT_NAME.to_owned()),
         port: i32::from(config.port),
@@ -108,7 +108,7 @@ pub fn service(key: &ClusterKey, uid: &str, config: &ServiceConfig) -> Service {
 
 /// Builds the EndpointSlice that points to `primary`, or has no endpoint for `None`. `leaving` means that the primary's
 /// pod is being deleted.
-pub fn slice(
+pub(crate) fn slice(
     key: &ClusterKey,
     uid: &str,
     config: &ServiceConfig,
@@ -230,7 +230,7 @@ pub enum Claim {
 
 /// Checks whether the `MysqlCluster` with this `uid` owns the Service `found`, and whether the Service matches
 /// `wanted`.
-pub fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
+pub(crate) fn claim(found: Option<&Service>, uid: &str, wanted: &Service) -> Claim {
     let Some(found) = found else { return Claim::Missing };
     let owner = found.owner_references().iter().find(|owner| owner.controller == Some(true));
     let spec = found.spec.clone().unwrap_or_default();

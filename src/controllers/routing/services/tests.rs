@@ -44,12 +44,12 @@ async fn changing_the_primary_endpoint_takes_one_write() {
     let server = ApiServer::new();
     let routing = routing(&server);
     routing.ensure().await.unwrap();
-    routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+    routing.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
     let before = server.writes().len();
-    routing.publish(Some(&addr("10.0.0.2:3307"))).await.unwrap();
+    routing.publish_if(Some(&addr("10.0.0.2:3307")), || true).await.unwrap();
     assert_eq!(endpoints_of(&server), ["10.0.0.2 3307"]);
     assert_eq!(server.writes().len() - before, 1);
-    routing.withdraw().await.unwrap();
+    routing.publish_if(None, || true).await.unwrap();
     assert_eq!(endpoints_of(&server), Vec::<String>::new());
     let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
     assert_eq!(slice["metadata"]["labels"]["kubernetes.io/service-name"], "shop-primary");
@@ -65,12 +65,12 @@ async fn unchanged_service_and_slice_are_not_written_again() {
     let server = ApiServer::new();
     let first = routing(&server);
     first.ensure().await.unwrap();
-    first.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+    first.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
     let before = server.writes().len();
-    first.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+    first.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
     let restarted = routing(&server);
     restarted.ensure().await.unwrap();
-    restarted.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+    restarted.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
     assert_eq!(server.writes().len(), before);
 }
 
@@ -80,7 +80,7 @@ async fn externally_modified_slice_is_restored() {
     let routing = routing(&server);
     let publish = async || {
         routing.ensure().await.unwrap();
-        routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+        routing.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
         server.object("endpointslices", "default", "shop-primary-baton").unwrap()
     };
     let wanted = publish().await;
@@ -100,7 +100,7 @@ async fn primary_whose_pod_is_being_deleted_is_marked_terminating_and_ready() {
     let routing = routing(&server);
     routing.ensure().await.unwrap();
     let conditions = async || {
-        routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+        routing.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
         let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
         slice["endpoints"][0]["conditions"].clone()
     };
@@ -119,8 +119,8 @@ async fn primary_whose_pod_is_being_deleted_is_marked_terminating_and_ready() {
 #[tokio::test]
 async fn withdraw_removes_the_endpoint_without_cached_state() {
     let server = ApiServer::new();
-    routing(&server).publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
-    routing(&server).withdraw().await.unwrap();
+    routing(&server).publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
+    routing(&server).publish_if(None, || true).await.unwrap();
     assert_eq!(endpoints_of(&server), Vec::<String>::new());
 }
 
@@ -128,12 +128,12 @@ async fn withdraw_removes_the_endpoint_without_cached_state() {
 async fn ipv4_and_ipv6_slices_never_point_to_two_servers() {
     let server = ApiServer::new();
     let routing = routing(&server);
-    routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+    routing.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
     server.set_faults(|call| (call.verb == Verb::Patch && call.name.ends_with("-baton")).then_some(Fault::Refuse(503)));
-    routing.publish(Some(&addr("[2001:db8::1]:3306"))).await.unwrap_err();
+    routing.publish_if(Some(&addr("[2001:db8::1]:3306")), || true).await.unwrap_err();
     assert_eq!(endpoints_of(&server), ["10.0.0.1 3306"], "the old endpoint must be removed first");
     server.clear_faults();
-    routing.publish(Some(&addr("[2001:db8::1]:3306"))).await.unwrap();
+    routing.publish_if(Some(&addr("[2001:db8::1]:3306")), || true).await.unwrap();
     assert_eq!(endpoints_of(&server), ["2001:db8::1 3306"]);
     let slice = server.object("endpointslices", "default", "shop-primary-baton-ipv6").unwrap();
     assert_eq!(slice["addressType"], "IPv6");
@@ -143,8 +143,8 @@ async fn ipv4_and_ipv6_slices_never_point_to_two_servers() {
 async fn primary_with_a_host_name_clears_the_endpoint_and_returns_an_error() {
     let server = ApiServer::new();
     let routing = routing(&server);
-    routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
-    let error = routing.publish(Some(&addr("db-1.example:3306"))).await.unwrap_err();
+    routing.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
+    let error = routing.publish_if(Some(&addr("db-1.example:3306")), || true).await.unwrap_err();
     assert_eq!(error.category(), "RoutingUnavailable");
     assert_eq!(endpoints_of(&server), Vec::<String>::new());
 }
@@ -154,9 +154,9 @@ async fn endpoint_is_withdrawn_after_a_write_with_an_unknown_result() {
     let server = ApiServer::new();
     let routing = routing(&server);
     server.set_faults(|call| (call.verb == Verb::Patch).then_some(Fault::DoneBut(504)));
-    routing.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap_err();
+    routing.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap_err();
     server.clear_faults();
-    routing.publish(None).await.unwrap();
+    routing.publish_if(None, || true).await.unwrap();
     assert_eq!(endpoints_of(&server), Vec::<String>::new());
 }
 
@@ -175,7 +175,7 @@ async fn service_that_baton_does_not_own_is_not_modified() {
         let before = server.put("services", &foreign);
         let error = routing(&server).ensure().await.unwrap_err();
         assert_eq!(error.category(), "ServiceNotOurs", "{error}");
-        let error = routing(&server).publish(Some(&addr("10.0.0.1:3306"))).await.unwrap_err();
+        let error = routing(&server).publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap_err();
         assert_eq!(error.category(), "ServiceNotOurs", "{error}");
         assert_eq!(server.object("services", "default", "shop-primary").unwrap(), before);
         assert_eq!(server.writes().len(), 0);
@@ -197,7 +197,7 @@ async fn endpoint_made_obsolete_by_a_failover_is_not_published() {
     let routing = routing(&server);
     routing.ensure().await.unwrap();
     let (old, new) = (addr("10.0.0.1:3306"), addr("10.0.0.2:3306"));
-    routing.publish(Some(&new)).await.unwrap();
+    routing.publish_if(Some(&new), || true).await.unwrap();
     assert!(!routing.publish_if(Some(&old), || false).await.unwrap(), "nothing was published");
     assert_eq!(endpoints_of(&server), ["10.0.0.2 3306"]);
 }
@@ -208,11 +208,11 @@ async fn slice_of_a_deleted_cluster_is_rewritten_with_the_new_owner() {
     let server = ApiServer::new();
     let before = routing(&server);
     before.ensure().await.unwrap();
-    before.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+    before.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
     server.remove("services", "default", "shop-primary");
     let after = routing_of(&server, "uid-2");
     after.ensure().await.unwrap();
-    after.publish(Some(&addr("10.0.0.1:3306"))).await.unwrap();
+    after.publish_if(Some(&addr("10.0.0.1:3306")), || true).await.unwrap();
     let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
     assert_eq!(slice["metadata"]["ownerReferences"][0]["uid"], "uid-2");
 }
@@ -228,7 +228,7 @@ async fn endpoint_names_its_pod_and_node_and_a_new_leader_keeps_them() {
     next.set_front(Front::Unchanged);
     for routing in [first, next] {
         routing.ensure().await.unwrap();
-        routing.publish(Some(&primary)).await.unwrap();
+        routing.publish_if(Some(&primary), || true).await.unwrap();
         let slice = server.object("endpointslices", "default", "shop-primary-baton").unwrap();
         let pod = json!({ "kind": "Pod", "namespace": "default", "name": "shop-proxy-a" });
         assert_eq!(slice["endpoints"][0]["targetRef"], pod);

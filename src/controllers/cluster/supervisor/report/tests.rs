@@ -72,7 +72,7 @@ async fn endpoints_changed_by_a_job_are_reread_after_its_failover() {
     assert_eq!(endpoints(&server), 1);
     let recovering = ClusterView { recovering: Some(Epoch(4)), ..view() };
     report.route(Some(&ours), Some(&recovering), None).await;
-    job.withdraw().await.unwrap();
+    job.publish_if(None, || true).await.unwrap();
     assert_eq!(endpoints(&server), 0);
     report.route(Some(&ours), Some(&recovering), None).await;
     // The failover is aborted, and the old primary accepts writes again.

@@ -1,11 +1,13 @@
-//! Grafana dashboards for all clusters, for a single cluster and for the operator.
+//! Grafana dashboards for all clusters, for a single cluster and for the operator. A test writes them to the Helm chart.
+
+mod clusters;
+mod operator;
+mod panel;
 
 use serde_json::{Value, json};
 
-use super::{clusters, operator, panel};
-
 /// Returns each dashboard with its name, which is also the UID in its Grafana URL.
-pub fn all() -> Vec<(&'static str, Value)> {
+pub fn dashboards() -> Vec<(&'static str, Value)> {
     let cluster = json!({
         "name": "cluster",
         "label": "Cluster",

@@ -3,7 +3,7 @@
 use baton_core::diagnose::analysis::{Code, Severity};
 use serde_json::{Value, json};
 
-use super::expand;
+use crate::monitoring::expand;
 
 /// Width of Grafana's layout grid, in columns.
 const COLUMNS: u64 = 24;
