@@ -22,7 +22,11 @@ mod status;
 mod task;
 mod timeout;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use kube::{
     ResourceExt,
@@ -143,10 +147,10 @@ impl BackupReconciler {
                 group(&known.borrow(), is_listed.then(|| (backups.store().state(), schedules.store().state())));
             now.retain(|key, _| shared.serves(key));
             let before = work.send_replace(now.clone());
-            let uid = |work: &Work, key| Some(work.get(key)?.cluster.as_ref().map(|cluster| cluster.uid()));
-            for key in
-                Vec::from_iter(before.keys().chain(now.keys()).filter(|key| uid(&before, *key) != uid(&now, *key)))
-            {
+            let uid = |work: &Work, key: &ClusterKey| work.get(key)?.cluster.as_ref()?.uid();
+            // A cluster without a UID here may exist in a version that cannot be parsed.
+            let is_due = |key: &&ClusterKey| uid(&now, key).is_none() || uid(&now, key) != uid(&before, key);
+            for key in BTreeSet::from_iter(before.keys().chain(now.keys()).filter(is_due)) {
                 // The control loop runs as long as this function.
                 drop(due.send(key.clone()).await);
             }

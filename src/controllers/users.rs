@@ -44,7 +44,7 @@ use crate::{
 
 /// Time between two checks of an object that is ready or stalled.
 const RECHECK: Duration = Duration::from_secs(60);
-/// Maximum number of simultaneous reconciliations of one kind. Each has its own MySQL connection.
+/// Maximum number of simultaneous reconciliations of one kind, for each watched namespace. Each has its own MySQL connection.
 const CONCURRENCY: u16 = 8;
 
 /// Runs the control loops of both kinds in `namespaces`. An empty list means all namespaces.
@@ -61,7 +61,8 @@ where
     let watches = optional_kinds::watches::<K>(shared, namespaces, Missing::Warn);
     let store = watches.store().clone();
     let context = Context { shared: shared.clone(), known: known.clone(), store: store.clone() };
-    control_loop::run(context, store, control_loop::triggers(watches, due), Config::default().concurrency(CONCURRENCY))
+    let concurrency = CONCURRENCY.saturating_mul(namespaces.len().max(1).try_into().unwrap_or(u16::MAX));
+    control_loop::run(context, store, control_loop::triggers(watches, due), Config::default().concurrency(concurrency))
         .await;
 }
 

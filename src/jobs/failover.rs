@@ -12,7 +12,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use self::handoff::Handoff;use tracing::Instrument;
+use self::handoff::Handoff;
+use tracing::Instrument;
 
 use crate::{
     controllers::{

@@ -5,6 +5,7 @@ use std::{collections::HashSet, fmt::Debug, sync::Arc, time::Duration};
 use backon::ExponentialBuilder;
 use futures::{
     StreamExt,
+    future::ready,
     stream::{BoxStream, ReadyChunks, select_all},
 };
 use kube::{
@@ -56,7 +57,13 @@ where
 /// Starts a watch of complete objects. [`cache::watch`] trims them.
 pub(crate) fn events<K: Cached>(api: Api<K>, config: watcher::Config) -> Events<K> {
     let seconds = u32::try_from(WATCH.as_secs()).unwrap_or(u32::MAX);
-    watcher::watcher(api, config.timeout(seconds)).backoff(ExponentialBackoff::from(RESTART)).boxed()
+    // Each attempt to list starts with `Init`, which would reset the pause. After a failed attempt, it says nothing new.
+    let mut is_list_empty = false;
+    let is_news = move |event: &watcher::Result<Event<K>>| {
+        let is_init = matches!(event, Ok(Event::Init));
+        ready(event.is_err() || !(std::mem::replace(&mut is_list_empty, is_init) && is_init))
+    };
+    watcher::watcher(api, config.timeout(seconds)).filter(is_news).backoff(ExponentialBackoff::from(RESTART)).boxed()
 }
 
 /// Returns the HTTP status of a failed list or watch, if the API server responded.
@@ -266,7 +273,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::api_server::ApiServer;
+    use crate::testing::api_server::{ApiServer, Fault};
 
     /// Parses `namespace/name/version`.
     fn object(text: &str) -> ConfigMap {
@@ -277,6 +284,15 @@ mod tests {
 
     fn text(object: Option<&Arc<ConfigMap>>) -> String {
         object.map_or("-".to_owned(), |it| format!("{}{}", it.name_any(), it.resource_version().unwrap()))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failing_list_is_retried_ever_more_slowly() {
+        let server = ApiServer::new();
+        server.set_faults(|_| Some(Fault::Refuse(503)));
+        let events = events(Api::<ConfigMap>::all(server.client()), watcher::Config::default());
+        events.take_until(tokio::time::sleep(Duration::from_secs(20))).count().await;
+        assert_eq!(server.calls().len(), 8, "after 0, 0.2, 0.6, 1.4, 3, 6.2, 11.2 and 16.2 s");
     }
 
     #[tokio::test]

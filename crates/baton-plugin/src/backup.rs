@@ -80,6 +80,10 @@ fn progress(backup: &MysqlBackup, now: jiff::Timestamp) -> Progress {
     lines.extend(status.test.as_ref().map(|test| format!("restore test {:?}: {}", test.result, test.message)));
     let ended = match status.phase {
         BackupPhase::Pending | BackupPhase::Running => None,
+        // An operator of an earlier release has made a backup instead.
+        BackupPhase::Succeeded if backup.spec.restore_only.is_some() && !status.test_only => {
+            Some(CommandOutcome::Failed)
+        }
         BackupPhase::Succeeded if status.test.as_ref().is_none_or(|test| test.result == TestResult::Passed) => {
             Some(CommandOutcome::Done)
         }

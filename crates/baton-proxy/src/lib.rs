@@ -28,6 +28,7 @@ mod proxy;
 mod registry;
 mod scan;
 mod session;
+#[cfg(feature = "testing")]
 pub mod testing;
 mod upstream;
 

@@ -57,11 +57,16 @@ where
         self.unreported.extend(changes.iter().flat_map(Changed::versions).flat_map(|guard| &guard.0).map(cluster));
         let now = Instant::now();
         self.batched.retain(|_, until| *until > now);
-        let due = self.unreported.extract_if(.., |key| !self.batched.contains_key(key));
-        let mut groups = BTreeMap::from_iter(due.map(|key| (key, Vec::new())));
-        for object in self.watches.store().state().iter().flat_map(|guard| &guard.0) {
-            groups.entry(cluster(object)).and_modify(|group| group.push(object.clone()));
+        let due = Vec::from_iter(self.unreported.extract_if(.., |key| !self.batched.contains_key(key)));
+        let all = self.watches.store().state();
+        let mut found = BTreeMap::from_iter(due.iter().map(|key| ((&*key.namespace, &*key.name), Vec::new())));
+        for object in all.iter().flat_map(|guard| &guard.0) {
+            let key = (object.meta().namespace.as_deref().unwrap_or_default(), (self.cluster_name)(object));
+            found.entry(key).and_modify(|group| group.push(object.clone()));
         }
+        let key =
+            |(namespace, name): (&str, &str)| ClusterKey { namespace: namespace.to_owned(), name: name.to_owned() };
+        let mut groups = BTreeMap::from_iter(found.into_iter().map(|(name, group)| (key(name), group)));
         for (key, group) in &mut groups {
             group.sort_by(|a, b| a.meta().name.cmp(&b.meta().name));
             self.batched.extend((group.len() > LARGE).then(|| (key.clone(), now + BATCH)));

@@ -102,13 +102,20 @@ impl Reconciler for ClusterReconciler {
         let (key, memory) = (key_of(&*object), memory.get_or_insert_default());
         // While the object cannot be parsed, its earlier version still follows its Secrets and pods.
         let cluster = self.known.borrow().get(&key).filter(|known| known.metadata.uid == object.meta().uid).cloned();
-        let (mut rejection, mut off) = (None, Vec::new());
-
+        let mut pods = None;
         if let Some(cluster) = &cluster {
             memory.pods.follow(&self.client, cluster, &self.due);
             let term = self.shards.as_ref().map(|shards| shards.term(&key));
             memory.secrets.refresh(&self.client, &self.secrets, cluster, term).await;
-            let Some(pods) = memory.pods.servers(cluster, &self.places.borrow()) else { return memory.secrets.next() };
+            pods = memory.pods.servers(cluster, &self.places.borrow());
+        }
+        if pods.is_none() && object.0.is_ok() {
+            // The first list of pods is pending, or the object has just been deleted.
+            return memory.secrets.next();
+        }
+
+        let (mut rejection, mut off) = (None, Vec::new());
+        if let Some((cluster, pods)) = cluster.as_ref().zip(pods) {
             let (outside, selected) = (self.outside(&key), pods.as_ref().ok().cloned().unwrap_or_default());
             let desired = memory.desired(cluster, pods, &outside).and_then(|desired| self.claim(cluster, desired));
             if let Err(error) = self.keep(&key, memory, desired) {

@@ -126,12 +126,13 @@ impl HookRunner {
     /// run if the veto has changed, or if they may have to undo another `PreFailover` hook.
     fn skip_repeated_messages(&mut self, recovery: &Recovery) {
         let Some(veto) = &self.earlier_veto else { return };
-        let started = self.runs.iter().filter(|it| it.ran.run.on == model::hook::Event::PreFailover && it.is_committed());
+        let started =
+            self.runs.iter().filter(|it| it.ran.run.on == model::hook::Event::PreFailover && it.is_committed());
         let is_same = recovery.phase == Phase::Refused && recovery.message == *veto && started.count() <= 1;
         for state in self.runs.iter_mut().filter(|state| !state.is_committed() && state.ended().is_none()) {
             let on = state.ran.run.on;
-            let repeats =
-                on == model::hook::Event::OnFailureDetection || on == model::hook::Event::PostUnsuccessfulFailover && is_same;
+            let repeats = on == model::hook::Event::OnFailureDetection
+                || on == model::hook::Event::PostUnsuccessfulFailover && is_same;
             if repeats && lock(&self.context.attempts).succeeded.contains(&state.ran.run) {
                 (state.ran.outcome, state.ran.said) = (Outcome::Succeeded, Some(REPORTED.to_owned()));
             }

@@ -6,6 +6,7 @@ use futures::StreamExt;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::{
     Api, ResourceExt,
+    core::ObjectMeta,
     runtime::{WatchStreamExt, watcher::Config},
 };
 use tokio::sync::watch;
@@ -56,19 +57,19 @@ fn describe(pod: &Pod) -> ProxyPod {
 pub(super) async fn follow(context: RouteContext, published: watch::Sender<Pods>) {
     let api: Api<Pod> = Api::namespaced(context.shared.client.clone(), &context.key.namespace);
     let labels = proxy_labels(&context.key.name).into_iter().map(|(name, value)| format!("{name}={value}"));
-    let config = Config::default().labels(&Vec::from_iter(labels).join(",")).page_size(10);
+    let config =
+        Config::default().labels(&Vec::from_iter(labels).join(",")).fields("status.phase!=Failed").page_size(10);
     let mut watches = Watches::with([api], |api| events(api, config.clone()).modify(trim).boxed());
     loop {
         watches.changed().await;
-        let has_ended = |pod: &Pod| pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Failed"));
-        let pods = watches.objects().into_iter().filter(|pod| !has_ended(pod)).take(PODS_MAX);
-        let pods = pods.map(|pod| (pod.name_any(), describe(&pod)));
+        let pods = watches.objects().into_iter().take(PODS_MAX).map(|pod| (pod.name_any(), describe(&pod)));
         send_if_changed(&published, watches.is_complete().then(|| pods.collect()));
     }
 }
 
 /// Drops the large fields that [`describe`] does not read.
 fn trim(pod: &mut Pod) {
-    (pod.metadata.labels, pod.metadata.annotations, pod.metadata.managed_fields) = (None, None, None);
+    let ObjectMeta { name, namespace, resource_version, deletion_timestamp, .. } = std::mem::take(&mut pod.metadata);
+    pod.metadata = ObjectMeta { name, namespace, resource_version, deletion_timestamp, ..ObjectMeta::default() };
     pod.spec = pod.spec.take().map(|PodSpec { node_name, .. }| PodSpec { node_name, ..PodSpec::default() });
 }

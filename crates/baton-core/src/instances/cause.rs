@@ -57,6 +57,8 @@ pub enum Cause {
     ErrantTransactions,
     /// Replication stopped with an error that a restart does not fix.
     ReplicationFailed,
+    /// Too many claims of replaced instances are waiting for inspection. Only a stored status has this.
+    TooManyRetainedClaims,
     /// The switchover of a rolling update did not succeed.
     SwitchoverFailed,
     /// A script of `spec.instances.initSql` is missing or has failed.

@@ -259,11 +259,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let record = &request.record;
         match result {
             Ok(()) => {
-                tracing::warn!(
-                    recovery = record,
-                    reason,
-                    "refused the failover or switchover request"
-                )
+                tracing::warn!(recovery = record, reason, "refused the failover or switchover request")
             }
             Err(error) => {
                 tracing::warn!(

@@ -88,7 +88,8 @@ impl Workload {
     /// Adopts the persisted outside channels and scheduled events, unless this process has seen them on a writable
     /// primary itself. Call [`Self::enter`] next.
     pub fn restore(&mut self, recorded: &Recorded) {
-        if !self.confirmed {
+        // What this process has just persisted comes back through the status, and must not look like a recovery.
+        if !self.confirmed && self.recorded().as_ref() != Some(recorded) {
             self.feeds.extend(recorded.feeds.iter().cloned());
             self.events = recorded.events.clone();
             (self.epoch, self.settled_epoch) = (recorded.epoch, recorded.epoch);
@@ -167,4 +168,22 @@ pub(crate) fn events_to_restore(wanted: &Events, primary: &Observation) -> Optio
 /// Returns the server's replication channel from `source`, a server outside the cluster.
 pub fn feed<'a>(seen: &'a Observation, source: &ServerAddr) -> Option<&'a Channel> {
     seen.outside.channels.iter().find(|channel| channel.source.as_ref() == Some(source))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_record_of_an_earlier_epoch_from_another_process_counts_as_a_recovery() {
+        let mut seen = Workload::default();
+        seen.enter(Epoch(3), Mono(1));
+        seen.feeds.insert("feed:3306".parse().unwrap());
+        let recorded = seen.recorded().unwrap();
+        for (mut workload, by_recovery) in [(seen, false), (Workload::default(), true)] {
+            workload.restore(&recorded);
+            workload.enter(Epoch(3), Mono(2));
+            assert_eq!(workload.by_recovery, by_recovery);
+        }
+    }
 }
