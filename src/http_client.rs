@@ -20,7 +20,7 @@ const ERROR_PAGE_MAX: usize = 16 * 1024;
 
 /// HTTP request. Its URL, headers and body can contain `$(NAME)` hook variables.
 #[derive(Debug, Clone)]
-pub struct Request {
+pub(crate) struct Request {
     /// Request URL.
     pub url: String,
     /// HTTP method.

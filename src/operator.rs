@@ -61,7 +61,7 @@ const CHANGE_QUEUE: usize = 64;
 
 /// Configuration of the operator.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// Namespaces to watch. Empty means all namespaces.
     pub namespaces: Vec<String>,
     /// Whether the operator is allowed to read Node objects.
@@ -107,7 +107,7 @@ pub struct Settings {
 
 /// Configuration of the shards.
 #[derive(Debug, Clone, Copy)]
-pub struct Sharding {
+pub(crate) struct Sharding {
     /// Number of shards. It must be the same on all replicas.
     pub shards: u16,
     /// Address at which the other replicas reach this one's health port.
@@ -116,7 +116,7 @@ pub struct Sharding {
 
 /// Fatal error that stops the operator.
 #[derive(Debug, thiserror::Error)]
-pub enum AppError {
+pub(crate) enum AppError {
     /// The Kubernetes client configuration is missing or invalid.
     #[error("failed to configure the Kubernetes client: {0}")]
     Kubernetes(String),

@@ -65,7 +65,7 @@ pub(crate) fn key_of(object: &impl ResourceExt) -> ClusterKey {
 
 /// Operator settings for the pods of instances.
 #[derive(Debug, Clone)]
-pub struct InstanceSettings {
+pub(crate) struct InstanceSettings {
     /// The operator's own image, from which an init container copies the instance manager.
     pub image: String,
     /// `imagePullPolicy` of that image. `None` uses the Kubernetes default.

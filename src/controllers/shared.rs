@@ -68,7 +68,7 @@ pub(crate) struct ProxyPodSettings {
 
 /// Configuration of the Jobs that the operator creates.
 #[derive(Debug, Clone)]
-pub struct JobSettings {
+pub(crate) struct JobSettings {
     /// Image, resources and other settings of the Job pods.
     pub setup: Setup,
     /// Value of `--lease-tier` for failover Jobs. It determines how soon the operator takes over from a dead Job.

@@ -7,7 +7,7 @@ const ESCAPED_IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').re
 
 /// Context into which a value is inserted. It determines how the value is escaped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Escaping {
+pub(crate) enum Escaping {
     /// Plain text. The value is not escaped.
     Text,
     /// A JSON string.

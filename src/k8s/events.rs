@@ -33,7 +33,7 @@ const FIELD_LEN_MAX: usize = 128;
 
 /// Publishes Events. Clones publish to the same queue.
 #[derive(derive_more::Debug, Clone)]
-pub struct Events {
+pub(crate) struct Events {
     #[debug(skip)]
     queue: mpsc::Sender<(Event, ObjectReference)>,
 }
@@ -53,7 +53,7 @@ pub(crate) fn reference(kind: &str, namespace: &str, name: &str, uid: Option<&st
 impl Events {
     /// Returns a publisher and the future that sends its Events. The future ends after the last clone of the publisher
     /// is dropped. `instance` identifies this process.
-    pub fn new(client: &Client, instance: &str) -> (Self, impl Future<Output = ()> + Send + use<>) {
+    pub(crate) fn new(client: &Client, instance: &str) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (queue, mut waiting) = mpsc::channel::<(Event, ObjectReference)>(QUEUE);
         let instance = super::conditions::cut(instance, FIELD_LEN_MAX).to_owned();
         let reporter = Reporter { controller: GROUP.to_owned(), instance: Some(instance) };
@@ -81,7 +81,12 @@ impl Events {
     }
 
     /// Queues an Event on the object `regarding`, with an optional `related` object. Drops the Event if the queue is full.
-    pub fn publish(&self, regarding: ObjectReference, related: Option<ObjectReference>, event: &KubernetesEvent) {
+    pub(crate) fn publish(
+        &self,
+        regarding: ObjectReference,
+        related: Option<ObjectReference>,
+        event: &KubernetesEvent,
+    ) {
         let truncated = |text: &str| super::conditions::cut(text, FIELD_LEN_MAX).to_owned();
         let event = Event {
             type_: match event.type_ {
@@ -99,12 +104,12 @@ impl Events {
     }
 
     /// Queues an Event on a `MysqlCluster`.
-    pub fn cluster(&self, cluster: &ClusterKey, uid: &str, event: &KubernetesEvent) {
+    pub(crate) fn cluster(&self, cluster: &ClusterKey, uid: &str, event: &KubernetesEvent) {
         self.publish(reference("MysqlCluster", &cluster.namespace, &cluster.name, Some(uid)), None, event);
     }
 
     /// Queues an Event about a recovery, on both the `MysqlCluster` and the `MysqlFailover` named `record`.
-    pub fn recovery(&self, cluster: &ClusterKey, uid: &str, record: &str, event: &KubernetesEvent) {
+    pub(crate) fn recovery(&self, cluster: &ClusterKey, uid: &str, record: &str, event: &KubernetesEvent) {
         let of_record = reference("MysqlFailover", &cluster.namespace, record, None);
         let of_cluster = reference("MysqlCluster", &cluster.namespace, &cluster.name, Some(uid));
         self.publish(of_cluster, Some(of_record.clone()), event);

@@ -30,7 +30,7 @@ const DISABLE: &str = "disable-global-recoveries";
 
 /// State of the global switch for automatic recoveries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Recoveries {
+pub(crate) enum Recoveries {
     /// Automatic recoveries are enabled.
     #[default]
     Enabled,
@@ -41,7 +41,7 @@ pub enum Recoveries {
 
 impl Recoveries {
     /// Checks whether automatic recoveries are enabled.
-    pub fn enabled(&self) -> bool {
+    pub(crate) fn enabled(&self) -> bool {
         *self == Self::Enabled
     }
 }

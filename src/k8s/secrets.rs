@@ -19,7 +19,7 @@ const SECRET_KEYS: [&str; 3] = ["password", "token", "secret"];
 /// A Secret read from the API server. Two values are equal if they have the same name, UID and `resourceVersion`.
 /// `Debug` never prints the data.
 #[derive(derive_more::Debug, Clone)]
-pub struct Loaded {
+pub(crate) struct Loaded {
     name: String,
     version: (String, String),
     #[debug(skip)]
@@ -34,7 +34,7 @@ impl PartialEq for Loaded {
 
 /// Reasons why a Secret cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum SecretError {
+pub(crate) enum SecretError {
     /// The name is not a valid Kubernetes object name.
     #[error("invalid Secret reference: {}", names::refusal(.0))]
     InvalidName(String),
@@ -77,7 +77,7 @@ pub enum SecretError {
 
 impl SecretError {
     /// Returns the CamelCase reason for conditions, Events and metrics.
-    pub fn category(&self) -> &'static str {
+    pub(crate) fn category(&self) -> &'static str {
         match self {
             Self::InvalidName(_) => "InvalidSpec",
             Self::Missing(_) => "SecretMissing",
@@ -118,7 +118,7 @@ impl Loaded {
     }
 
     /// Returns the name of the Secret.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
@@ -135,7 +135,7 @@ impl Loaded {
     ///
     /// # Errors
     /// [`SecretError::NoKey`].
-    pub fn bytes(&self, key: &'static str) -> Result<Vec<u8>, SecretError> {
+    pub(crate) fn bytes(&self, key: &'static str) -> Result<Vec<u8>, SecretError> {
         let found = self.content.data.as_ref().and_then(|data| data.get(key));
         let found = found.ok_or_else(|| SecretError::NoKey { name: self.name.clone(), key })?;
         Ok(found.0.clone())
@@ -145,14 +145,14 @@ impl Loaded {
     ///
     /// # Errors
     /// [`SecretError::NoKey`], [`SecretError::NotText`].
-    pub fn text(&self, key: &'static str) -> Result<SecretString, SecretError> {
+    pub(crate) fn text(&self, key: &'static str) -> Result<SecretString, SecretError> {
         let not_text = |_| SecretError::NotText { name: self.name.clone(), key };
         let text = String::from_utf8(self.bytes(key)?).map_err(not_text)?;
         Ok(SecretString::from(text.trim_end_matches(['\r', '\n']).to_owned()))
     }
 
     /// Returns all keys whose values are valid UTF-8, with those values.
-    pub fn texts(&self) -> impl Iterator<Item = (String, String)> {
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (String, String)> {
         let values = self.content.data.iter().flatten();
         values.filter_map(|(key, value)| Some((key.clone(), String::from_utf8(value.0.clone()).ok()?)))
     }

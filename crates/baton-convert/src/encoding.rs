@@ -2,14 +2,7 @@
 
 use std::borrow::Cow;
 
-use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{
-    CoderResult, Encoding, GBK, ISO_8859_2, ISO_8859_4, ISO_8859_13, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1250,
-    WINDOWS_1252, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258,
-};
-
-/// Maximum number of bytes that the detector examines, from the first one that is not ASCII. It is slow.
-const SAMPLE_MAX: usize = 64 << 10;
+use encoding_rs::{CoderResult, Encoding, GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 /// Decoded text.
 #[derive(Debug)]
@@ -53,14 +46,11 @@ pub(crate) fn unicode_form(bytes: &[u8]) -> (&'static Encoding, &[u8]) {
 
 /// Chooses between GBK and Latin-1 for bytes that are not UTF-8. Returns the encoding and its name.
 pub(crate) fn guess(bytes: &[u8], len_max: usize) -> (&'static Encoding, &'static str) {
-    let sample = bytes.get(..Encoding::ascii_valid_up_to(bytes) + SAMPLE_MAX).unwrap_or(bytes);
-    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
-    detector.feed(sample, sample.len() == bytes.len());
-    // A few words are too short to tell related encodings apart, so only the script of the detector's result counts.
-    let latin =
-        [WINDOWS_1250, WINDOWS_1252, WINDOWS_1254, WINDOWS_1257, WINDOWS_1258, ISO_8859_2, ISO_8859_4, ISO_8859_13];
-    let is_latin = latin.contains(&detector.guess(None, Utf8Detection::Deny));
-    if !is_latin && convert(GBK, bytes, len_max).is_some_and(|(_, malformed)| !malformed) {
+    // In GBK most bytes that are not ASCII come in pairs, and in Latin-1 most stand alone. A statistical detector such as
+    // chardetng needs more text, and takes short words like `主库` for Latin-1.
+    let runs = || bytes.split(u8::is_ascii).map(<[u8]>::len);
+    let is_paired = runs().filter(|len| *len > 1).sum::<usize>() > 2 * runs().filter(|len| *len == 1).count();
+    if is_paired && convert(GBK, bytes, len_max).is_some_and(|(_, malformed)| !malformed) {
         (GBK, "GBK")
     } else {
         (WINDOWS_1252, "Latin-1")
@@ -73,4 +63,19 @@ fn convert(encoding: &'static Encoding, bytes: &[u8], len_max: usize) -> Option<
     let mut text = String::with_capacity(decoder.max_utf8_buffer_length(bytes.len())?.min(len_max));
     let (result, _, malformed) = decoder.decode_to_string(bytes, &mut text, true);
     (result == CoderResult::InputEmpty).then_some((text, malformed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_words_in_gbk_and_latin_1_are_told_apart() {
+        for (encoding, words) in [(GBK, "密码 主库 从库 北 机房A"), (WINDOWS_1252, "Müller Zürich café São pässwörd")]
+        {
+            for line in words.split(' ').map(|word| format!("password={word}")) {
+                assert_eq!(decode(&encoding.encode(&line).0, None, 100).unwrap().text, line);
+            }
+        }
+    }
 }

@@ -25,7 +25,7 @@ use crate::{
 
 /// The cluster name, servers and routes that one `MysqlCluster` asks to own.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Claimant {
+pub(crate) struct Claimant {
     /// Creation time of the object.
     pub created: Timestamp,
     /// UID of the object.
@@ -41,7 +41,7 @@ pub struct Claimant {
 
 /// A cluster name, server or route that another `MysqlCluster` of the namespace already owns.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Duplicate {
+pub(crate) enum Duplicate {
     /// Another object owns the cluster name.
     #[error("cluster name {name} is already used by MysqlCluster {owner}; set a different spec.clusterName")]
     Name {
@@ -70,7 +70,7 @@ pub enum Duplicate {
 
 impl Duplicate {
     /// Returns the CamelCase reason for conditions, Events and metrics.
-    pub fn category(&self) -> &'static str {
+    pub(crate) fn category(&self) -> &'static str {
         match self {
             Self::Name { .. } => Reason::DuplicateClusterName.name(),
             Self::Server { .. } => DUPLICATE_SERVER,
@@ -109,7 +109,7 @@ fn grant_in_order(claimants: &[(&ClusterKey, &Claimant)]) -> BTreeMap<ClusterKey
 
 /// Ownership of cluster names, servers and routes, for every `MysqlCluster`. Clones share their state.
 #[derive(Debug, Clone)]
-pub struct Claims {
+pub(crate) struct Claims {
     namespaces: Arc<Mutex<BTreeMap<String, Namespace>>>,
     version: watch::Sender<u64>,
 }
@@ -168,7 +168,7 @@ impl Claims {
 
     /// Records the name, servers and routes that an object asks for. Returns the conflict if another object owns one of
     /// them.
-    pub fn claim(&self, key: &ClusterKey, wanted: Claimant) -> Option<Duplicate> {
+    pub(crate) fn claim(&self, key: &ClusterKey, wanted: Claimant) -> Option<Duplicate> {
         let mut namespaces = self.lock();
         let namespace = namespaces.entry(key.namespace.clone()).or_default();
         if namespace.claimants.get(key) != Some(&wanted) {
@@ -197,7 +197,7 @@ impl Claims {
     }
 
     /// Releases the name, servers and routes of an object that is deleted or invalid.
-    pub fn release(&self, key: &ClusterKey) {
+    pub(crate) fn release(&self, key: &ClusterKey) {
         let mut namespaces = self.lock();
         let Some(namespace) = namespaces.get_mut(&key.namespace) else { return };
         namespace.managed.remove(key);
@@ -211,7 +211,7 @@ impl Claims {
 
     /// Returns a receiver that is notified whenever a `MysqlCluster` enters or leaves an ownership conflict, or its
     /// conflict changes.
-    pub fn changes(&self) -> watch::Receiver<u64> {
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }
 }

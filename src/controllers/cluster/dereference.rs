@@ -21,7 +21,7 @@ const PEM_MAX: usize = 256 * 1024;
 
 /// The Secrets of a cluster.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Secrets {
+pub(crate) struct Secrets {
     /// Secret that `credentials.secretName` names.
     pub credentials: Loaded,
     /// Secret that `tls.caSecretName` names.

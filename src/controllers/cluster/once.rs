@@ -28,7 +28,7 @@ use crate::{
 
 /// Failure to load a cluster's desired state.
 #[derive(Debug, thiserror::Error)]
-pub enum ReadError {
+pub(crate) enum ReadError {
     /// A call to the API server failed.
     #[error(transparent)]
     Call(#[from] CallError),

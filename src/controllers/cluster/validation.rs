@@ -56,7 +56,7 @@ pub(crate) use crate::controllers::model::{
 
 /// Reasons for rejecting a `MysqlCluster`.
 #[derive(Debug, thiserror::Error)]
-pub enum Invalid {
+pub(crate) enum Invalid {
     /// A server address is invalid.
     #[error("spec.{field}: {error}")]
     Address {
@@ -109,7 +109,7 @@ pub enum Invalid {
 
 impl Invalid {
     /// Returns the CamelCase reason for conditions, Events and metrics.
-    pub fn category(&self) -> &'static str {
+    pub(crate) fn category(&self) -> &'static str {
         match self {
             Self::Address { .. }
             | Self::ServerTwice(_)

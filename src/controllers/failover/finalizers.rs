@@ -41,7 +41,7 @@ const PATCHES: usize = 8;
 
 /// Tracker of the recovery finalizers on all `MysqlCluster` and `MysqlFailover` objects. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub struct Finalizers(Arc<Mutex<Tracked>>);
+pub(crate) struct Finalizers(Arc<Mutex<Tracked>>);
 
 #[derive(Debug, Default)]
 struct Tracked {
@@ -116,7 +116,7 @@ impl Finalizers {
     }
 
     /// Corrects finalizers while `is_leader` returns true. Runs until it is dropped.
-    pub async fn run(self, client: Client, is_leader: impl Fn() -> bool + Send + Sync) {
+    pub(crate) async fn run(self, client: Client, is_leader: impl Fn() -> bool + Send + Sync) {
         let mut since: BTreeMap<Correction, Instant> = BTreeMap::new();
         loop {
             sleep(INTERVAL).await;

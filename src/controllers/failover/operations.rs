@@ -89,14 +89,14 @@ fn render_status(object: &MysqlOperation, report: &Report) -> MysqlOperationStat
 
 /// Writes the status of `MysqlOperation` objects.
 #[derive(Debug, Clone)]
-pub struct Operations {
+pub(crate) struct Operations {
     api: Api<MysqlOperation>,
     pods: KnownPods,
 }
 
 impl Operations {
     /// Creates the client for one namespace.
-    pub fn new(client: &Client, namespace: &str) -> Self {
+    pub(crate) fn new(client: &Client, namespace: &str) -> Self {
         Self { api: Api::namespaced(client.clone(), namespace), pods: KnownPods::default() }
     }
 
@@ -110,7 +110,7 @@ impl Operations {
     /// # Errors
     /// [`JournalError::Lost`] if the operation has finished or was deleted, or if the API server rejects the write.
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
-    pub async fn report(&self, report: &Report) -> Result<(), JournalError> {
+    pub(crate) async fn report(&self, report: &Report) -> Result<(), JournalError> {
         let name = &report.name;
         let change = |object: &MysqlOperation| {
             if is_finished(object) || object.uid().as_ref() != Some(&report.uid) {

@@ -98,7 +98,7 @@ pub(crate) fn finished_switchovers<'a>(
 
 /// A switchover that was refused.
 #[derive(Debug, Clone)]
-pub struct Refused {
+pub(crate) struct Refused {
     /// The refused switchover request.
     pub request: Request,
     /// The primary at the time, if known.
@@ -275,7 +275,7 @@ pub(crate) enum DeletionSwitchover {
 
 /// Writes the status of switchovers.
 #[derive(Debug, Clone)]
-pub struct Switchovers {
+pub(crate) struct Switchovers {
     api: Api<MysqlSwitchover>,
     /// API for lists that tolerates objects that cannot be parsed.
     guarded: Api<DeserializeGuard<MysqlSwitchover>>,
@@ -283,7 +283,7 @@ pub struct Switchovers {
 
 impl Switchovers {
     /// Creates the client for one namespace.
-    pub fn new(client: &Client, namespace: &str) -> Self {
+    pub(crate) fn new(client: &Client, namespace: &str) -> Self {
         let guarded = Api::namespaced(client.clone(), namespace);
         Self { api: Api::namespaced(client.clone(), namespace), guarded }
     }
@@ -292,7 +292,7 @@ impl Switchovers {
     ///
     /// # Errors
     /// [`JournalError::Unavailable`].
-    pub async fn all(&self) -> Result<Vec<MysqlSwitchover>, JournalError> {
+    pub(crate) async fn all(&self) -> Result<Vec<MysqlSwitchover>, JournalError> {
         let found = within(BUDGET, "list the MysqlSwitchovers", Box::pin(crate::k8s::cache::list(&self.guarded))).await;
         let found = found.map_err(|error| JournalError::Unavailable(error.to_string()))?;
         Ok(found.into_iter().filter_map(|guard| guard.0.ok()).collect())
@@ -356,7 +356,7 @@ impl Switchovers {
     /// # Errors
     /// [`JournalError::Lost`] if the switchover has finished or was deleted. [`JournalError::Unavailable`] if it is
     /// unknown whether the write took effect.
-    pub async fn checked(&self, request: &Request, found: &Checked) -> Result<(), JournalError> {
+    pub(crate) async fn checked(&self, request: &Request, found: &Checked) -> Result<(), JournalError> {
         let dry_run = request.switchover.is_some_and(|options| options.dry_run);
         let usual_ms = if dry_run { usual_block_ms(self.all().await?, &request.record) } else { None };
         let finished = |object: &MysqlSwitchover| {
@@ -414,7 +414,7 @@ impl Switchovers {
     ///
     /// # Errors
     /// [`CallError`]. A conflict is not an error, because the watch will deliver the newer version.
-    pub async fn follow(
+    pub(crate) async fn follow(
         &self,
         all: &[MysqlSwitchover],
         records: &[MysqlFailover],

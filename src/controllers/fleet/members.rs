@@ -46,7 +46,7 @@ const REJECTIONS: [&str; 2] = ["InvalidSpec", "DuplicateRoute"];
 
 /// Summary of an existing `MysqlCluster` in the fleet's namespace.
 #[derive(Debug, Clone)]
-pub struct Member {
+pub(crate) struct Member {
     /// The object has this fleet's label. Either the fleet created it, or a user labeled it for adoption.
     pub ours: bool,
     /// The `Ready` condition is true.
@@ -102,7 +102,7 @@ pub(super) struct Manifest {
 
 /// API access to the `MysqlCluster` objects of one fleet.
 #[derive(Debug)]
-pub struct Members {
+pub(crate) struct Members {
     api: Api<Summary>,
     fleet: String,
     /// For each cluster, the hash of the last applied manifest and the resulting generation. Storing the manifests
@@ -113,13 +113,13 @@ pub struct Members {
 
 impl Members {
     /// Creates the client for the fleet `key`.
-    pub fn new(client: &Client, key: &ClusterKey) -> Self {
+    pub(crate) fn new(client: &Client, key: &ClusterKey) -> Self {
         let api = Api::namespaced(client.clone(), &key.namespace);
         Self { api, fleet: key.name.clone(), applied: BTreeMap::new(), hasher: RandomState::new() }
     }
 
     /// Lists every `MysqlCluster` of the namespace by name, including those outside this fleet.
-    pub async fn all(&self) -> Result<BTreeMap<String, Member>, CallError> {
+    pub(crate) async fn all(&self) -> Result<BTreeMap<String, Member>, CallError> {
         let member = |object: Summary| (object.name_any(), self.member(&object));
         Ok(within(LIST, "list the MysqlClusters", cache::list_as(&self.api, member)).await?.into_iter().collect())
     }
@@ -254,7 +254,7 @@ impl Members {
     }
 
     /// Deletes a `MysqlCluster`, unless it has changed since it was read.
-    pub async fn remove(&mut self, name: &str, existing: &Member) -> Result<(), CallError> {
+    pub(crate) async fn remove(&mut self, name: &str, existing: &Member) -> Result<(), CallError> {
         let (uid, resource_version) = existing.read.clone();
         let same = Preconditions { uid, resource_version };
         let params = DeleteParams { preconditions: Some(same), ..DeleteParams::default() };

@@ -46,7 +46,7 @@ pub(crate) type FleetObject = DeserializeGuard<MysqlFleet>;
 /// The source of a fleet's inventory, with the credentials to read it. `Debug` prints none of it, because it contains
 /// secrets.
 #[derive(derive_more::Debug, Clone)]
-pub enum Source {
+pub(crate) enum Source {
     /// A SQL query on a MySQL database.
     #[debug("Sql")]
     Sql {
@@ -99,7 +99,7 @@ impl Source {
 
 /// A `MysqlFleet` object.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Fleet {
+pub(crate) struct Fleet {
     /// The trimmed object, in which each field of the template is a string of JSON.
     object: MysqlFleet,
 }
@@ -111,22 +111,22 @@ impl Fleet {
     }
 
     /// Returns the namespace and name.
-    pub fn key(&self) -> ClusterKey {
+    pub(crate) fn key(&self) -> ClusterKey {
         ClusterKey { namespace: self.object.namespace().unwrap_or_default(), name: self.object.name_any() }
     }
 
     /// Returns `metadata.generation`.
-    pub fn generation(&self) -> Option<i64> {
+    pub(crate) fn generation(&self) -> Option<i64> {
         self.object.metadata.generation
     }
 
     /// Checks whether the status does not reflect the current generation of the spec yet.
-    pub fn is_new(&self) -> bool {
+    pub(crate) fn is_new(&self) -> bool {
         self.object.status.as_ref().and_then(|status| status.observed_generation) != self.object.metadata.generation
     }
 
     /// Returns the time between two reads of the inventory.
-    pub fn interval(&self) -> Duration {
+    pub(crate) fn interval(&self) -> Duration {
         Duration::from_millis(self.object.spec.interval.as_ms()).max(INTERVAL_MIN)
     }
 
@@ -149,7 +149,7 @@ impl Fleet {
     }
 
     /// Returns the rules for deleting `MysqlCluster` objects that the inventory no longer lists.
-    pub fn prune(&self) -> Prune {
+    pub(crate) fn prune(&self) -> Prune {
         let prune = &self.object.spec.prune;
         Prune {
             after_ms: prune.after.map(crate::v1alpha1::common::Duration::as_ms),
@@ -159,7 +159,7 @@ impl Fleet {
     }
 
     /// Returns the inventory source, with the credentials read from its Secret.
-    pub async fn source(&self, client: &Client) -> Result<Source, SecretError> {
+    pub(crate) async fn source(&self, client: &Client) -> Result<Source, SecretError> {
         let secrets: Api<Secret> = Api::namespaced(client.clone(), &self.key().namespace);
         let source = &self.object.spec.source;
         match (&source.sql, &source.http) {
@@ -213,7 +213,7 @@ async fn request(secrets: &Api<Secret>, http: &HttpSource) -> Result<Source, Sec
 
 /// Result of one synchronization of a fleet with its inventory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SyncResult {
+pub(crate) struct SyncResult {
     /// Number of clusters in the inventory. `None` if the inventory could not be read.
     pub clusters: Option<usize>,
     /// Number of the fleet's `MysqlCluster` objects that the inventory does not list.

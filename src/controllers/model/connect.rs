@@ -19,7 +19,7 @@ use crate::{
 /// Timeout for connecting to a MySQL server, in milliseconds.
 const CONNECT_MS: u64 = 1000;
 
-pub use crate::mysql::options::{Account, Pem};
+pub(crate) use crate::mysql::options::{Account, Pem};
 
 /// The state that all sessions of one cluster share.
 #[derive(Debug, Clone, Default, PartialEq)]

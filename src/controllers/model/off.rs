@@ -44,7 +44,7 @@ pub(crate) fn release(policy: &mut Policy) {
 
 /// The actions that a rejected version of a cluster turns off.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Off {
+pub(crate) struct Off {
     switches: BTreeSet<&'static str>,
     /// The message of the global switch, if it has paused all clusters.
     all_paused: Option<String>,

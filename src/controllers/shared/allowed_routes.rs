@@ -9,7 +9,7 @@ use crate::{controllers::shared::route_claims::Slot, core::model::id::ServerAddr
 /// The value of `--allowed-routes`. With a list, a route must match an entry. Without one, the operator serves every stored
 /// route, and the chart's admission policy refuses new ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct AllowedRoutes(Option<Vec<Entry>>);
+pub(crate) struct AllowedRoutes(Option<Vec<Entry>>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Entry {

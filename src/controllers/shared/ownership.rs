@@ -22,7 +22,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::{sync::watch, time::Instant};
 
-pub use self::footprint::Footprint;
+pub(crate) use self::footprint::Footprint;
 use self::{
     footprint::{Evidence, Identity},
     stated::Stated,
@@ -43,7 +43,7 @@ pub(crate) const DUPLICATE_SERVER: &str = "DuplicateServer";
 
 /// Ownership state of a `MysqlCluster`, which decides whether it may act on its servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ownership {
+pub(crate) enum Ownership {
     /// Topology ownership is not decided yet. The `MysqlCluster` takes no action and writes no status.
     Pending,
     /// The probes found no primary and no ownership conflict. The `MysqlCluster` writes its status and takes no action.
@@ -56,7 +56,7 @@ pub enum Ownership {
 
 /// The reason why a `MysqlCluster` does not own its replication topology.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Conflict {
+pub(crate) struct Conflict {
     /// The `MysqlCluster` that owns the topology.
     pub owner: ClusterKey,
     /// A server that both `MysqlCluster` objects reach, at the address that the losing one uses.
@@ -67,7 +67,7 @@ pub struct Conflict {
 
 impl Conflict {
     /// Returns the condition reason and message that report this conflict.
-    pub fn problem(&self) -> Problem {
+    pub(crate) fn problem(&self) -> Problem {
         let Self { owner, server, uuid } = self;
         let message = format!(
             "server {server} ({uuid}) is already managed by MysqlCluster {owner}, so Baton takes no action for this \
@@ -79,7 +79,7 @@ impl Conflict {
 
 /// The part of one cluster's state that decides topology ownership, as its engine reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Observed {
+pub(crate) struct Observed {
     /// The cluster's servers.
     pub footprint: Footprint,
     /// A recovery is running.
@@ -91,7 +91,7 @@ pub struct Observed {
 
 /// Registry of which `MysqlCluster` owns which replication topology. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub struct Owners(Arc<Mutex<Registry>>);
+pub(crate) struct Owners(Arc<Mutex<Registry>>);
 
 #[derive(Debug, Default)]
 struct Registry {
@@ -202,7 +202,7 @@ impl Owners {
     }
 
     /// Subscribes to the topology ownership of one `MysqlCluster`.
-    pub fn subscribe(&self, key: &ClusterKey) -> watch::Receiver<Ownership> {
+    pub(crate) fn subscribe(&self, key: &ClusterKey) -> watch::Receiver<Ownership> {
         self.lock().entries.entry(key.clone()).or_default().ownership.subscribe()
     }
 
@@ -239,7 +239,7 @@ impl Owners {
     }
 
     /// Releases the servers of a rejected `MysqlCluster` that has no running engine.
-    pub fn withdraw(&self, key: &ClusterKey) {
+    pub(crate) fn withdraw(&self, key: &ClusterKey) {
         let mut registry = self.lock();
         registry.store(key, Some(&Observed { footprint: Footprint::empty(), ..Observed::default() }));
         registry.set(key, Ownership::Pending);
@@ -247,7 +247,7 @@ impl Owners {
 
     /// Stores the servers and recovery state of a `MysqlCluster`, and decides whether it owns its topology. Must be
     /// called periodically, because the result also depends on the other clusters and on time.
-    pub fn report(&self, key: &ClusterKey, observed: &Observed) {
+    pub(crate) fn report(&self, key: &ClusterKey, observed: &Observed) {
         let mut registry = self.lock();
         registry.store(key, Some(observed));
         registry.decide(key);

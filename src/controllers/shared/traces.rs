@@ -33,7 +33,7 @@ const RETRYABLE: [u16; 4] = [429, 502, 503, 504];
 
 /// Configuration of the trace collector.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// URL of the OTLP traces endpoint.
     pub url: String,
     /// Additional request headers, for example for authentication.

@@ -18,11 +18,11 @@ use crate::{core::model::id::ClusterKey, k8s::settings};
 const FILE_LEN_MAX: u64 = 1 << 17;
 
 /// Parser for a configuration file. Returns the spec fields that the file sets, and a report on each setting.
-pub type Reader = fn(&str) -> Result<(Value, String), String>;
+pub(crate) type Reader = fn(&str) -> Result<(Value, String), String>;
 
 /// The orchestrator configuration files that API clients may apply.
 #[derive(Debug, Clone)]
-pub struct Files {
+pub(crate) struct Files {
     /// Directory that holds the files.
     pub folder: PathBuf,
     /// Parser for the files.

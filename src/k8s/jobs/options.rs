@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 pub(crate) const OPENSHIFT_UID_MIN: u32 = 1_000_000_000;
 
 /// Labels or annotations.
-pub type Metadata = BTreeMap<String, String>;
+pub(crate) type Metadata = BTreeMap<String, String>;
 
 /// Settings for Job pods. The default changes nothing.
 #[derive(Debug, Clone, Default, PartialEq)]

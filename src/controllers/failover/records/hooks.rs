@@ -23,7 +23,7 @@ const MESSAGE_LEN_MAX: usize = 1024;
 
 /// Progress or result of one hook run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HookRunState {
+pub(crate) struct HookRunState {
     /// Hook name and event.
     pub run: Run,
     /// Name of the hook's Job, or `None` if none was created.
@@ -36,7 +36,7 @@ pub struct HookRunState {
 
 impl HookRunState {
     /// Creates a pending hook run that has no Job yet.
-    pub fn fresh(run: Run) -> Self {
+    pub(crate) fn fresh(run: Run) -> Self {
         Self { run, job: None, outcome: Outcome::Pending, said: None }
     }
 }

@@ -22,7 +22,7 @@ const TRIES: u32 = 3;
 
 /// Error from reading or updating the Consul keys.
 #[derive(Debug, Error)]
-pub enum ConsulError {
+pub(crate) enum ConsulError {
     /// Consul is unreachable or rejected the request, or the primary's host name cannot be resolved.
     #[error("failed to update Consul at {0}: {1}")]
     Failed(String, String),

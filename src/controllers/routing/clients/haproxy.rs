@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Error from reading or updating an HAProxy server.
 #[derive(Debug, Error)]
-pub enum HaProxyError {
+pub(crate) enum HaProxyError {
     /// The connection to the Runtime API failed, or its response was too long.
     #[error("request to the HAProxy Runtime API at {0} failed: {1}")]
     Unreachable(String, std::io::Error),

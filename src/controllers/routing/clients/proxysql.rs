@@ -26,7 +26,7 @@ const MARK: &str = " (removed by Baton)";
 
 /// Error from reading or updating ProxySQL hostgroups.
 #[derive(Debug, Error)]
-pub enum ProxySqlError {
+pub(crate) enum ProxySqlError {
     /// The address of the admin interface is not a valid `host:port`.
     #[error("invalid address of the ProxySQL admin interface: {0}")]
     Address(#[from] AddrError),
@@ -57,7 +57,7 @@ pub(crate) struct AdminInterface {
 
 /// Desired members of a hostgroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Members {
+pub(crate) enum Members {
     /// The primary, as the only member of the writer hostgroup.
     Primary(ServerAddr),
     /// The servers that may serve reads.
@@ -66,7 +66,7 @@ pub enum Members {
 
 /// Desired state of one hostgroup.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Group {
+pub(crate) struct Group {
     /// Hostgroup ID.
     pub id: u32,
     /// Desired members.
@@ -231,7 +231,7 @@ impl Group {
 
 impl Members {
     /// Returns the addresses of all members.
-    pub fn all(&self) -> BTreeSet<ServerAddr> {
+    pub(crate) fn all(&self) -> BTreeSet<ServerAddr> {
         match self {
             Self::Primary(addr) => BTreeSet::from([addr.clone()]),
             Self::Readers(all) => all.clone(),

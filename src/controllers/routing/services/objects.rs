@@ -35,7 +35,7 @@ const LABEL_PROXIED: &str = "mysql.baton.dev/proxied";
 
 /// IP address family. The family of an EndpointSlice is immutable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Family {
+pub(crate) enum Family {
     /// IPv4.
     Ipv4,
     /// IPv6.
@@ -44,7 +44,7 @@ pub enum Family {
 
 impl Family {
     /// Returns the family of an IP address, or `None` for a host name.
-    pub fn of(addr: &ServerAddr) -> Option<Self> {
+    pub(crate) fn of(addr: &ServerAddr) -> Option<Self> {
         match addr.host().parse().ok()? {
             IpAddr::V4(_) => Some(Self::Ipv4),
             IpAddr::V6(_) => Some(Self::Ipv6),
@@ -217,7 +217,7 @@ pub(crate) fn owned_by_uid(slice: &EndpointSlice, uid: &str) -> bool {
 
 /// Ownership and state of an existing Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Claim {
+pub(crate) enum Claim {
     /// The Service does not exist.
     Missing,
     /// The Service is not this cluster's, for a reason such as "has a selector".

@@ -58,7 +58,7 @@ pub(super) enum Evidence {
 /// The servers of one cluster, for comparison with other clusters. Holds no value that changes while the topology is
 /// stable.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Footprint {
+pub(crate) struct Footprint {
     primary: Option<ServerAddr>,
     members: BTreeMap<ServerAddr, Member>,
     /// Every known server has been probed, with or without success.
@@ -68,7 +68,7 @@ pub struct Footprint {
 impl Footprint {
     /// Extracts a cluster's servers from its snapshot. A server that stopped answering keeps the identity of its last
     /// probe.
-    pub fn of(snapshot: &Snapshot, policy: &Policy) -> Self {
+    pub(crate) fn of(snapshot: &Snapshot, policy: &Policy) -> Self {
         let observed = || snapshot.servers.iter().filter_map(|(addr, state)| Some((addr, state.last.as_ref()?)));
         let mut members: BTreeMap<_, _> = observed()
             .map(|(addr, seen)| (addr.clone(), Member::new(seen, policy.servers.contains_key(addr))))
