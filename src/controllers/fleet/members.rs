@@ -186,7 +186,8 @@ impl Members {
         Manifest { text: Some(to_raw_value(&manifest).unwrap_or_default()), hash }
     }
 
-    /// The second half of [`Members::apply`], which holds only the text of the manifest while it waits.
+    /// Creates or updates the `MysqlCluster` `name`. Returns `false` if nothing has changed and no request was sent. It
+    /// holds only the text of the manifest while it waits.
     pub(super) async fn send(
         &mut self,
         name: &str,
