@@ -61,7 +61,8 @@ impl Fleet {
     /// Creates a MysqlCluster for each cluster. Its servers are probed once per second.
     pub(crate) async fn apply(&self, kubernetes: &Kubernetes) -> anyhow::Result<()> {
         kubernetes.apply_credentials(NAME).await?;
-        let spec = json!({"detection": {"tier": "Relaxed"}});
+        // The stand-ins cannot change their settings, so Baton must leave them as they are.
+        let spec = json!({"detection": {"tier": "Relaxed"}, "durability": {"mode": "AsFound"}});
         for number in 0..self.clusters {
             kubernetes.apply_cluster(&format!("fleet-{number}"), &Self::cluster(number)?, NAME, &spec).await?;
         }
