@@ -120,7 +120,7 @@ impl Reconciler for BackupReconciler {
 }
 
 impl BackupReconciler {
-    /// Keeps `work` up to date, and sends the clusters that enter it, leave it or are replaced to `due`.
+    /// Keeps `work` up to date, and sends the clusters that enter it, leave it, are replaced or are missing to `due`.
     async fn find_work(
         &self,
         namespaces: &[String],

@@ -44,7 +44,7 @@ pub(super) type Triggers = BoxStream<'static, ClusterKey>;
 pub(super) trait Reconciler: Send + Sync + 'static {
     /// The kind that is reconciled.
     type Object: Cached;
-    /// What is kept between the reconciliations of one object.
+    /// The state of one object between its reconciliations.
     type State: Send + 'static;
 
     /// Reconciles one object, and returns when to do so again. `state` is `None` the first time, and after a panic.

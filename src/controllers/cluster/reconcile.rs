@@ -55,7 +55,7 @@ use crate::{
 /// Timeout for reading an object that cannot be parsed.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the reconciliations of all clusters share.
+/// The clients, caches and channels that the reconciliations of all clusters share.
 pub(super) struct ClusterReconciler {
     pub(super) client: Client,
     /// The last version of each cluster that could be parsed.
@@ -72,7 +72,7 @@ pub(super) struct ClusterReconciler {
     pub(super) changes: mpsc::Sender<ClusterChange>,
 }
 
-/// What is kept between the reconciliations of one cluster.
+/// The state of one cluster between its reconciliations.
 #[derive(Default)]
 pub(super) struct ClusterMemory {
     secrets: ClusterSecrets,
@@ -82,7 +82,7 @@ pub(super) struct ClusterMemory {
     learned: SessionState,
     /// The last valid version. It stays in force while later ones are rejected.
     valid: Option<Arc<Desired>>,
-    /// What a generation that cannot be parsed turns off.
+    /// The last generation that could not be parsed, and the actions that it turns off.
     unreadable: Option<(Option<i64>, Off)>,
     sent: InForce,
 }
@@ -225,7 +225,7 @@ impl ClusterReconciler {
         Err(error)
     }
 
-    /// Reads what an object that cannot be parsed turns off. While that fails, the cluster counts as paused.
+    /// Reads which actions an unparsable object turns off. While that fails, the cluster counts as paused.
     async fn turned_off_by_unreadable(
         &self,
         key: &ClusterKey,

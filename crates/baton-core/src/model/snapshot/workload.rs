@@ -88,7 +88,7 @@ impl Workload {
     /// Adopts the persisted outside channels and scheduled events, unless this process has seen them on a writable
     /// primary itself. Call [`Self::enter`] next.
     pub fn restore(&mut self, recorded: &Recorded) {
-        // What this process has just persisted comes back through the status, and must not look like a recovery.
+        // This process's own status write returns through the watch, and must not count as a recovery.
         if !self.confirmed && self.recorded().as_ref() != Some(recorded) {
             self.feeds.extend(recorded.feeds.iter().cloned());
             self.events = recorded.events.clone();
