@@ -130,6 +130,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn restored_server_must_have_exactly_the_planned_transactions() {
+        let set = |range: &str| format!("3e11fa47-71ca-11e1-9e33-c80aa9429562:{range}").parse::<GtidSet>().unwrap();
+        assert!(compare(&set("1-5"), &set("1-5")).is_ok());
+        assert!(compare(&set("1-4"), &set("1-5")).unwrap_err().message.ends_with(":5', extra: '')"));
+        assert!(compare(&set("1-6"), &set("1-5")).unwrap_err().message.contains("missing: ''"));
+    }
+
+    #[test]
     fn failure_names_the_transaction_but_no_statement_and_no_value() {
         for (message, cause) in [
             (

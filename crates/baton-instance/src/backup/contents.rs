@@ -5,7 +5,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use baton_backup::{Kind, Progress, Result};
+use baton_backup::{Error, Kind, Progress, Result};
 use baton_mysql::{
     dialect::{
         identifier,
@@ -45,12 +45,7 @@ impl Contents {
         }
         match try_join_all(readers).await {
             Ok(rows) => contents.add(rows.concat()),
-            Err(error) => {
-                // Blame the backup only if the error says "corrupt". A lack of memory can crash the server too.
-                let error = server.explain(error).await;
-                let damaged = error.message.to_lowercase().contains("corrupt");
-                return Err(if damaged { Kind::BackupUnusable.error(error.message) } else { error });
-            }
+            Err(error) => return Err(blame(server.explain(error).await)),
         }
         Ok(contents)
     }
@@ -88,9 +83,36 @@ async fn read_tables(
             rows.map(|rows| rows.concat().pop().unwrap_or_default())
                 .map_err(|error| Kind::LocalFailure.error(format!("{statement} failed: {error}")))
         };
-        if checks && let Some(verdict) = Some(last_value(check(&name)).await?).filter(|verdict| verdict != "OK") {
-            return Err(Kind::BackupUnusable.error(format!("{} failed: {verdict}", check(&name))));
+        if checks {
+            judge(&name, &last_value(check(&name)).await?)?;
         }
         all.push([table.clone(), vec![last_value(checksum(&name)).await?]].concat());
+    }
+}
+
+/// Fails unless `verdict`, the last line of `CHECK TABLE`, says that the table is intact.
+fn judge(table: &str, verdict: &str) -> Result<()> {
+    match verdict {
+        "OK" => Ok(()),
+        _ => Err(Kind::BackupUnusable.error(format!("{} failed: {verdict}", check(table)))),
+    }
+}
+
+/// Blames the backup for a failed statement only if MySQL says "corrupt". A lack of memory can crash the server too.
+fn blame(error: Error) -> Error {
+    if error.message.to_lowercase().contains("corrupt") { Kind::BackupUnusable.error(error.message) } else { error }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failed_check_or_corruption_makes_a_backup_unusable() {
+        assert!(judge("`a`.`b`", "OK").is_ok());
+        assert_eq!(blame(judge("`a`.`b`", "Operation failed").unwrap_err()).kind, Kind::BackupUnusable);
+        let kind = |message: &str| blame(Kind::LocalFailure.error(message)).kind;
+        assert_eq!(kind("lost the connection; the log says: Database page corruption on disk"), Kind::BackupUnusable);
+        assert_eq!(kind("lost the connection; the log says: Cannot allocate memory"), Kind::LocalFailure);
     }
 }
