@@ -21,12 +21,12 @@ use kube::{
 };
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 
-use self::shape::Shape;
 pub(crate) use self::{
     list::{list, list_as, list_selected},
     metadata::{excess, lacks_finalizers},
     parse::{lean_metadata, lean_spec},
 };
+use self::{parse::Parser, shape::Shape};
 use super::watches::{self, Cached, Events};
 
 /// Objects per page of the list with which a watch starts. The client holds about three copies of a page while it parses it.
@@ -38,6 +38,8 @@ pub(crate) trait Trim: Cached {
     const PAGE: u32 = PAGE;
     /// The parts of the JSON that are parsed.
     const SHAPE: Shape = shape::OBJECT;
+    /// Builds the object from those parts.
+    const PARSE: Parser<Self> = serde_json::from_value;
 
     /// Drops what the operator does not read, and what exceeds a limit.
     fn trim(&mut self);
@@ -54,13 +56,13 @@ pub(crate) type Trimmed<K> = Lean<K, true>;
 
 impl<'de, K: DeserializeOwned> Deserialize<'de> for Lean<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        parse::object(shape::OBJECT, deserializer).map(Self)
+        parse::object(shape::OBJECT, serde_json::from_value, deserializer).map(Self)
     }
 }
 
 impl<'de, K: Trim> Deserialize<'de> for Trimmed<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut object: K = parse::object(K::SHAPE, deserializer)?;
+        let mut object: K = parse::object(K::SHAPE, K::PARSE, deserializer)?;
         object.trim();
         Ok(Self(object))
     }

@@ -12,6 +12,7 @@ use serde_json::value::RawValue;
 
 use super::{
     Trim, metadata,
+    parse::{Parser, guard},
     shape::{self, Shape},
 };
 use crate::v1alpha1::{MysqlCluster, MysqlFailover, MysqlFleet, MysqlOperation, MysqlRegistration, MysqlSwitchover};
@@ -46,6 +47,8 @@ fn oversize(field: &str, value: &impl Serialize, limit: usize) -> Option<String>
 
 /// An oversized cluster is treated like one that cannot be parsed: its last valid spec stays in force.
 impl Trim for DeserializeGuard<MysqlCluster> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
         let Ok(cluster) = &self.0 else { return };
@@ -58,6 +61,8 @@ impl Trim for DeserializeGuard<MysqlCluster> {
 
 /// Downtimes, maintenance and promotion rules affect failovers, so they count even if the tags are too large.
 impl Trim for DeserializeGuard<MysqlRegistration> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
         let Ok(registration) = &mut self.0 else { return };
@@ -71,18 +76,24 @@ impl Trim for DeserializeGuard<MysqlRegistration> {
 }
 
 impl Trim for DeserializeGuard<MysqlFailover> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
     }
 }
 
 impl Trim for DeserializeGuard<MysqlSwitchover> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
     }
 }
 
 impl Trim for DeserializeGuard<MysqlOperation> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
     }
@@ -105,6 +116,7 @@ impl Trim for MysqlFleet {
 }
 
 impl Trim for DeserializeGuard<MysqlFleet> {
+    const PARSE: Parser<Self> = guard;
     const SHAPE: Shape = shape::FLEET;
 
     fn trim(&mut self) {

@@ -3,12 +3,17 @@
 
 use kube::{Resource, core::DeserializeGuard};
 
-use super::{Trim, metadata};
+use super::{
+    Trim, metadata,
+    parse::{Parser, guard},
+};
 use crate::v1alpha1::{
     MysqlBackup, MysqlBackupSchedule, MysqlDatabase, MysqlDatabaseStatus, MysqlUser, MysqlUserStatus,
 };
 
 impl Trim for DeserializeGuard<MysqlUser> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
         let Ok(user) = &mut self.0 else { return };
@@ -19,6 +24,8 @@ impl Trim for DeserializeGuard<MysqlUser> {
 }
 
 impl Trim for DeserializeGuard<MysqlDatabase> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
         let Ok(database) = &mut self.0 else { return };
@@ -28,12 +35,16 @@ impl Trim for DeserializeGuard<MysqlDatabase> {
 }
 
 impl Trim for DeserializeGuard<MysqlBackup> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
     }
 }
 
 impl Trim for DeserializeGuard<MysqlBackupSchedule> {
+    const PARSE: Parser<Self> = guard;
+
     fn trim(&mut self) {
         metadata::trim(self.meta_mut());
     }

@@ -5,7 +5,7 @@
 //! of range.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::core::ObjectMeta;
+use kube::core::{DeserializeGuard, ObjectMeta, error_boundary::InvalidObject};
 use serde::{
     Deserialize, Deserializer,
     de::{DeserializeOwned, Error},
@@ -14,14 +14,27 @@ use serde_json::Value;
 
 use super::shape::{self, Shape};
 
+/// Builds an object from its JSON.
+pub(super) type Parser<K> = fn(Value) -> serde_json::Result<K>;
+
 /// Parses the parts of an object that `shape` keeps.
-pub(super) fn object<'de, K: DeserializeOwned, D: Deserializer<'de>>(
+pub(super) fn object<'de, K, D: Deserializer<'de>>(
     shape: Shape,
+    parse: Parser<K>,
     deserializer: D,
 ) -> Result<K, D::Error> {
     let mut object = shape.read(deserializer)?;
     object.get_mut("metadata").into_iter().for_each(clear_invalid_times);
-    K::deserialize(object).map_err(D::Error::custom)
+    parse(object).map_err(D::Error::custom)
+}
+
+/// Replaces the deserializer of `DeserializeGuard`, which copies the object twice and compiles that of `K` once more.
+pub(super) fn guard<K: DeserializeOwned>(object: Value) -> serde_json::Result<DeserializeGuard<K>> {
+    let metadata = object["metadata"].clone();
+    Ok(DeserializeGuard(match serde_json::from_value(object) {
+        Ok(object) => Ok(object),
+        Err(error) => Err(InvalidObject { error: error.to_string(), metadata: serde_json::from_value(metadata)? }),
+    }))
 }
 
 /// Parses `metadata` as in a [`super::Lean`] object, for `#[serde(deserialize_with)]`.
