@@ -523,6 +523,21 @@ async fn semi_sync_settings_are_as_new_as_read_only(series: Series) {
     }
 }
 
+/// A probe must not bring back a setting that an action has changed. Baton would save it as the user's own, and restore
+/// it when the cluster is deleted.
+async fn probes_after_an_action_show_its_settings(series: Series) {
+    let topology = Topology::start(&Options { semi_sync_acks: Some(1), ..Options::new(series, 1) }).await.unwrap();
+    let replica = topology.servers[1].addr();
+    let mut watched = Watched::start(replica, options(), ProbeSchedule { held: false, ..pace(20) });
+    watched.until(Result::is_ok).await.0.unwrap();
+    for on in [false, true, false, true] {
+        let acted = watched.servers.act(replica, Action::SemiSyncReplica { on }, 5000).await.unwrap();
+        let is_later = |look: &ProbeResult| look.as_ref().is_ok_and(|seen| seen.began() > acted.began());
+        assert_eq!(watched.until(is_later).await.0.unwrap().semi_sync.replica_enabled, Some(on));
+    }
+}
+
 on_series! {
     semi_sync_settings_are_as_new_as_read_only: Mysql57 Mysql84 Mysql97 MariaDb1011;
+    probes_after_an_action_show_its_settings: Mysql84;
 }

@@ -102,6 +102,7 @@ struct State {
     cache: ProbeCache,
     checks: watch::Receiver<CheckResults>,
     connected: watch::Sender<bool>,
+    /// When the last full probe began.
     full_probe_at: Option<Instant>,
     /// Whether the server was writable at the last full probe.
     was_writable: bool,
@@ -181,14 +182,13 @@ impl Watch {
                 pause_ms: held.then_some(pace.interval_ms),
                 budget_ms: pace.answer_ms,
             };
+            let began = Instant::now();
             let Some(observed) = self.probe(&mut session, state, probe, &options).await? else {
                 continue;
             };
             if probe.slow {
-                (state.full_probe_at, state.was_writable) = (Some(Instant::now()), observed.settings.writable());
-            } else if observed.settings.writable() != state.was_writable {
-                // The cached semi-sync settings are those of the server's former role. With them, a new primary would
-                // seem to be asynchronous, and its own failover would not wait for the semi-sync replicas.
+                (state.full_probe_at, state.was_writable) = (Some(began), observed.settings.writable());
+            } else if self.is_cache_outdated(state, &observed) {
                 state.full_probe_at = None;
                 continue;
             }
@@ -218,6 +218,15 @@ impl Watch {
                 self.pause(pause_ms).await;
             }
         }
+    }
+
+    /// Checks whether a quick probe must be repeated in full, because its cached values would mislead.
+    ///
+    /// After a change of role, they would show a new primary as asynchronous, and its own failover would not wait for the
+    /// semi-sync replicas. After an action, they would replace the settings that the action's probe has shown.
+    fn is_cache_outdated(&self, state: &State, observed: &Observation) -> bool {
+        let acted_at = self.servers.as_ref().and_then(|it| it.inventory().full_probe_at.get(&self.addr).copied());
+        observed.settings.writable() != state.was_writable || acted_at > state.full_probe_at
     }
 
     /// Connects to the server. After a failure, an attempt that exceeds the probe timeout is immediately reported as

@@ -161,6 +161,7 @@ impl ActionContext<'_> {
 
     /// Takes a full probe in this session.
     pub(super) async fn probe(&mut self) -> Result<Box<Observation>, SessionError> {
+        self.inventory().full_probe_at.insert(self.addr.clone(), Instant::now());
         self.take_probe(true).await
     }
 

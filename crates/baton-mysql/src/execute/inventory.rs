@@ -25,6 +25,8 @@ pub(crate) struct Inventory {
     definitions: BTreeMap<(ServerAddr, String), (Instant, Definition)>,
     /// When a server that lacked the epoch table was first seen with it.
     epoch_table_since: BTreeMap<ServerAddr, Instant>,
+    /// When an action last began a full probe of each server.
+    pub(crate) full_probe_at: BTreeMap<ServerAddr, Instant>,
 }
 
 impl Inventory {
@@ -48,6 +50,7 @@ impl Inventory {
     pub(super) fn keep_only(&mut self, keep: impl Fn(&ServerAddr) -> bool) {
         self.checks.retain(|addr, _| keep(addr));
         self.epoch_table_since.retain(|addr, _| keep(addr));
+        self.full_probe_at.retain(|addr, _| keep(addr));
     }
 
     pub(super) fn checks(&self, addr: &ServerAddr) -> Option<&CheckResults> {
