@@ -214,17 +214,16 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     let changes = leadership::report_changes(leader.clone(), identity.clone(), lease_name(&settings), metrics.clone());
     let shards = settings.sharding.map(|sharding| Shards::new(sharding.shards));
     let leadership_log = shards.is_none().then(|| spawn(changes));
-    let (ready, is_ready) = watch::channel(false);
     let switch = Switch::new(&client, &settings.lease_namespace, &settings.lease_name);
-    let (switch_sender, recoveries) = watch::channel(None);
+    let ((switch_sender, recoveries), (sender, changes)) = (watch::channel(None), mpsc::channel(CHANGE_QUEUE));
     let _switch = spawn(switch.clone().follow(switch_sender));
-    let (sender, changes) = mpsc::channel(CHANGE_QUEUE);
     let controller = ClusterController::new(&client, &settings.namespaces, sender)
         .with_nodes(settings.nodes)
         .with_switch(recoveries.clone())
         .with_shards(shards.clone());
     metrics.export_health(controller.clusters())?;
-    let (events, publishing) = Events::new(&client, &identity);
+    let (limiter, (ready, is_ready)) = (RecoveryLimiter::paced(), watch::channel(false));
+    let (events, publishing) = Events::new(&client, &identity, limiter.clone());
     let (traces, sending) = Traces::new(settings.traces.clone(), &metrics);
     let mut publishing = spawn(join(publishing, sending).map(|((), ())| ()));
     let shared = Shared {
@@ -241,7 +240,9 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
         jobs: settings.jobs.clone(),
         proxies: settings.proxies.clone().map(|pods| ProxyPodSettings { pods, reads_users: settings.users }),
         shutdown: Shutdown::default(),
-        limiter: RecoveryLimiter::paced(),
+        limiter,
+        clusters: controller.clusters(),
+        host_calls: Default::default(),
         registry: ClusterRegistry::default(),
         traces,
         owners: controller.owners(),
@@ -252,8 +253,7 @@ async fn run_replica(settings: Settings, stop: CancellationToken) -> Result<(), 
     };
     let backend = api_backend(&shared, &settings, &controller, switch, recoveries);
     let (metrics, level) = (Arc::clone(&shared.metrics), settings.level.clone());
-    let endpoints = endpoints::Endpoints { metrics, ready: is_ready, level, backend };
-    let http = serve(&settings, &endpoints, &stop).await?;
+    let http = serve(&settings, &endpoints::Endpoints { metrics, ready: is_ready, level, backend }, &stop).await?;
     log_start(&settings, &shared.identity, &shared.metrics);
 
     let release = CancellationToken::new();

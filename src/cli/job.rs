@@ -187,7 +187,9 @@ pub(super) fn run(job: Job) -> ExitCode {
 fn wait(Wait { failovers_in, lease_tier, pod_name, control }: Wait) -> io::Result<()> {
     control.start_logging()?;
     let settings = |namespace| Settings { namespace, record: String::new(), timing: lease_tier.timing(), pod_name };
-    block_on(waiting::run(control.control_address, control.manager_tls, failovers_in.map(settings)))?
+    let has_failovers = failovers_in.is_some();
+    let work = waiting::run(control.control_address, control.manager_tls, failovers_in.map(settings));
+    if has_failovers { block_on_with(Builder::new_multi_thread().worker_threads(2), work)? } else { block_on(work)? }
 }
 
 fn run_archiver(Archive { spool_dir, repository_file, control }: Archive) -> io::Result<()> {

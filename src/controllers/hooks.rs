@@ -234,6 +234,22 @@ impl Hooks {
         outcomes
     }
 
+    /// Starts to read the Secrets of the `PreFailover` hooks that can veto `recovery`, so that the reads overlap with
+    /// the creation of its record. Returns whether there is such a hook.
+    pub(crate) fn prepare(&self, recovery: &Recovery) -> bool {
+        let desired = self.desired();
+        let blocking = blocking_runs(&desired, &recovery.hooks, Event::PreFailover);
+        for hook in blocking.iter().filter_map(|index| desired.hook(&recovery.hooks.get(*index)?.hook)) {
+            let of_sql = hook.sql.as_ref().map(|sql| sql.secret_name.clone());
+            let name = of_sql.or_else(|| hook.http.as_ref()?.secret_name.clone());
+            if let Some((name, check)) = name.zip(self.context.check(&hook.name).filter(|it| it.pool.is_some())) {
+                let api = kube::Api::namespaced(self.context.shared.client.clone(), &self.context.key.namespace);
+                tokio::spawn(async move { check.secret.get(&api, &name).await });
+            }
+        }
+        !blocking.is_empty()
+    }
+
     /// Waits for the `PreFailover` hooks that can veto a failover. The failover's record must already exist.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    model::{InstanceSettings, Problem},
+    model::{InstanceSettings, Known, Problem},
     tasks::SharedTasks,
     waiting::{Pool, PoolState},
 };
@@ -38,7 +38,7 @@ use crate::{
         ports::{Clock, Leadership},
         recovery_limiter::RecoveryLimiter,
     },
-    k8s::{events::Events, jobs::pod::Setup, lease::Leader},
+    k8s::{events::Events, jobs::pod::Setup, lease::Leader, secrets::RecentSecret},
     telemetry::metrics::Metrics,
 };
 
@@ -84,6 +84,8 @@ pub(crate) struct HookCheck {
     pub(crate) doubt: Option<String>,
     /// The waiting Jobs that run the hook.
     pub(crate) pool: Option<Pool>,
+    /// The Secret of a built-in hook.
+    pub(crate) secret: Arc<RecentSecret>,
 }
 
 /// State and clients shared by the supervisors of all clusters.
@@ -105,6 +107,7 @@ pub(crate) struct Shared {
     pub(crate) proxies: Option<ProxyPodSettings>,
     pub(crate) shutdown: Shutdown,
     pub(crate) limiter: RecoveryLimiter,
+    pub(crate) clusters: watch::Receiver<Known>,
     pub(crate) registry: ClusterRegistry,
     pub(crate) traces: Traces,
     pub(crate) owners: Owners,
@@ -185,7 +188,7 @@ impl Shared {
             status_writes: WritePermits::default(),
             clock,
             leader,
-            events: Events::new(client, &identity).0,
+            events: Events::new(client, &identity, RecoveryLimiter::default()).0,
             identity,
             metrics: Arc::new(Metrics::new("0").unwrap()),
             jobs: None,
@@ -194,6 +197,7 @@ impl Shared {
             proxies: None,
             shutdown: Shutdown::default(),
             limiter: RecoveryLimiter::default(),
+            clusters: watch::Sender::default().subscribe(),
             registry: ClusterRegistry::default(),
             traces: Traces::default(),
             owners: Owners::default(),

@@ -19,7 +19,7 @@ use crate::{
     controllers::{
         cluster::{
             failpoint::passing,
-            once::{ReadError, of_cluster, of_record},
+            once::{ReadError, of_record},
             ports::ClusterPorts,
             supervisor::{PROBE_QUEUE, routing, run_probes},
             validation::Desired,
@@ -47,7 +47,7 @@ use crate::{
         job_executor::JobExecutor,
         ports::{Clock, JournalError, Leadership},
         probe_schedule::ClusterProbeSchedule,
-        recovery_limiter::RecoveryLimiter,
+        recovery_limiter::{HOLD_MAX, RecoveryLimiter},
         runner::NotLeading,
     },
     k8s::{client::load, deadline, events::Events, lease},
@@ -123,18 +123,7 @@ impl Leadership for LeaseExpiry {
 pub(crate) async fn run(settings: Settings) -> Result<JobOutcome, JobError> {
     let client = client().await?;
     let desired = read(|| Box::pin(of_record(&client, &settings.namespace, &settings.record))).await?;
-    execute(&client, settings, desired, &Handoff::default()).await
-}
-
-/// Runs one failover of `cluster` in a waiting Job.
-pub(super) async fn run_announced(
-    client: &Client,
-    settings: Settings,
-    cluster: &str,
-    handoff: &Handoff,
-) -> Result<JobOutcome, JobError> {
-    let desired = read(|| Box::pin(of_cluster(client, &settings.namespace, cluster))).await?;
-    execute(client, settings, desired, handoff).await
+    execute(&client, settings, &desired, &Handoff::default(), &RecoveryLimiter::default()).await
 }
 
 pub(super) async fn client() -> Result<Client, JobError> {
@@ -144,19 +133,23 @@ pub(super) async fn client() -> Result<Client, JobError> {
     Client::try_from(config).map_err(|error| JobError::Kubernetes(error.to_string()))
 }
 
-async fn execute(
+/// Runs one failover. `limiter` holds back its Events while this process executes many others.
+pub(super) async fn execute(
     client: &Client,
     settings: Settings,
-    desired: Desired,
+    desired: &Desired,
     handoff: &Handoff,
+    limiter: &RecoveryLimiter,
 ) -> Result<JobOutcome, JobError> {
     let identity = lease::identity(&settings.pod_name);
-    let (events, publishing) = Events::new(client, &identity);
+    let (events, publishing) = Events::new(client, &identity, limiter.clone());
     let publishing = tokio::spawn(publishing);
     let span = tracing::error_span!("failover", cluster = %desired.key);
+    let permit = limiter.join();
     let result = Box::pin(work(client, settings, identity, desired, events, handoff).instrument(span)).await;
+    drop(permit);
     // All Event senders have been dropped, so the publisher exits once its queue is empty.
-    drop(timeout(EVENT_FLUSH_TIMEOUT, publishing).await);
+    drop(timeout(HOLD_MAX + EVENT_FLUSH_TIMEOUT, publishing).await);
     result
 }
 
@@ -175,17 +168,23 @@ async fn work(
     client: &Client,
     settings: Settings,
     identity: String,
-    desired: Desired,
+    desired: &Desired,
     events: Events,
     handoff: &Handoff,
 ) -> Result<JobOutcome, JobError> {
     let Settings { record, timing, .. } = settings;
     let (key, clock) = (desired.key.clone(), SystemClock::start());
     let (until_sender, until) = watch::channel(None);
-    let executor_lease =
-        LeaseClient { client: client.clone(), key: key.clone(), record, identity, timing, clock: clock.clone() };
+    let executor_lease = LeaseClient {
+        client: client.clone(),
+        records: Records::new(client, key.clone()),
+        record,
+        identity,
+        timing,
+        clock: clock.clone(),
+    };
     let (_options, options) = watch::channel(Arc::new(session_options(&desired.connect)));
-    let (_routing, routed) = watch::channel(routing(client, &desired));
+    let (_routing, routed) = watch::channel(routing(client, desired));
     let timer = clock.clone();
     let now: Arc<dyn Fn() -> Mono + Send + Sync> = Arc::new(move || timer.now());
     let servers = Arc::new(MysqlServers::new(options.clone(), Arc::clone(&now)).owned_by(&desired.uid));
@@ -219,7 +218,7 @@ async fn work(
     executor.restore_workload(desired.workload.as_ref());
     executor.remember(&desired.known);
     executor.include(&handoff.servers());
-    let found = executor.observe(Box::pin(executor_lease.acquire(&ports, &until_sender, handoff))).await?;
+    let found = executor.observe(Box::pin(executor_lease.acquire(&until_sender, handoff))).await?;
     let (recovery, right) = match found {
         Ok(claimed) => claimed,
         Err(reason) => return Ok(JobOutcome::Idle(reason)),
@@ -241,7 +240,8 @@ fn pause(waited_ms: u64) -> Duration {
 /// Acquires and renews the executor lease on the MysqlFailover.
 struct LeaseClient {
     client: Client,
-    key: ClusterKey,
+    /// Holds the last known version of the record.
+    records: Records,
     record: String,
     identity: String,
     timing: Timing,
@@ -255,7 +255,7 @@ impl LeaseClient {
     }
 
     fn journal(&self, timing: Timing) -> Records {
-        Records::new(&self.client, self.key.clone()).of_job(timing.lease_s())
+        Records::new(&self.client, self.records.key().clone()).beside(&self.records).of_job(timing.lease_s())
     }
 
     /// Returns the state of the record. A waiting Job reads it only if the leader's announcement does not come.
@@ -272,7 +272,6 @@ impl LeaseClient {
     /// the reason why the Job has nothing to do.
     async fn acquire(
         &self,
-        ports: &ClusterPorts,
         until: &watch::Sender<Option<Mono>>,
         handoff: &Handoff,
     ) -> Result<Result<(Recovery, ExecutorLease), String>, JobError> {
@@ -292,15 +291,13 @@ impl LeaseClient {
                 Ok(DelegationState::Left) => {
                     delegated = None;
                     let (started, timing) = (self.clock.now(), self.timing());
-                    let journal = self.journal(timing);
-                    match passing("TakeOver", Box::pin(journal.claim(&self.record, &self.identity, None))).await {
+                    match passing("TakeOver", Box::pin(self.claim(timing, handoff))).await {
                         Ok(recovery) if recovery.phase.finished() => {
                             return Ok(Err("the failover has already finished".to_owned()));
                         }
                         Ok(recovery) => {
                             let lease = ExecutorLease::claimed(timing, started, self.clock.now());
                             if lease.until().is_some() {
-                                ports.records.continue_from(journal).await;
                                 until.send_replace(lease.until());
                                 return Ok(Ok((recovery, lease)));
                             }
@@ -323,6 +320,17 @@ impl LeaseClient {
                 sleep(pause(self.clock.now().since_ms(began))).await;
             }
         }
+    }
+
+    /// Makes one attempt to acquire the executor lease.
+    async fn claim(&self, timing: Timing, handoff: &Handoff) -> Result<Recovery, JournalError> {
+        let journal = self.journal(timing);
+        let result = match handoff.take_offer() {
+            Some(record) => journal.accept(record, &self.identity).await,
+            None => journal.claim(&self.record, &self.identity, None).await,
+        };
+        handoff.acquired.send_replace(Some(result.is_ok()));
+        result
     }
 
     fn log_acquired(&self, cluster: &ClusterKey, recovery: &Recovery) {

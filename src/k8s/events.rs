@@ -18,6 +18,7 @@ use tokio::{sync::mpsc, time::sleep};
 use super::deadline::call;
 use crate::{
     core::model::id::ClusterKey,
+    engine::recovery_limiter::RecoveryLimiter,
     telemetry::{event as telemetry_event, event::KubernetesEvent},
     v1alpha1::{GROUP, VERSION},
 };
@@ -52,8 +53,12 @@ pub(crate) fn reference(kind: &str, namespace: &str, name: &str, uid: Option<&st
 
 impl Events {
     /// Returns a publisher and the future that sends its Events. The future ends after the last clone of the publisher
-    /// is dropped. `instance` identifies this process.
-    pub(crate) fn new(client: &Client, instance: &str) -> (Self, impl Future<Output = ()> + Send + use<>) {
+    /// is dropped. `instance` identifies this process. Events wait for the end of a burst in `limiter`.
+    pub(crate) fn new(
+        client: &Client,
+        instance: &str,
+        limiter: RecoveryLimiter,
+    ) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (queue, mut waiting) = mpsc::channel::<(Event, ObjectReference)>(QUEUE);
         let instance = super::conditions::cut(instance, FIELD_LEN_MAX).to_owned();
         let reporter = Reporter { controller: GROUP.to_owned(), instance: Some(instance) };
@@ -62,6 +67,7 @@ impl Events {
         let work = async move {
             while let Some(first) = waiting.recv().await {
                 sleep(BATCH_DELAY).await;
+                limiter.after_burst().await;
                 let mut next = Some(first);
                 while let Some((event, regarding)) = next {
                     if recorders.len() >= NOTES_MAX {
@@ -133,7 +139,7 @@ mod tests {
     #[tokio::test]
     async fn recovery_event_is_published_on_the_cluster_and_the_record() {
         let server = ApiServer::new();
-        let (events, work) = Events::new(&server.client(), "baton-0");
+        let (events, work) = Events::new(&server.client(), "baton-0", RecoveryLimiter::default());
         events.recovery(&key(), "uid", "shop-7", &event("Writable"));
         events.recovery(&key(), "uid", "shop-8", &event("Writable"));
         drop(events);
@@ -149,7 +155,7 @@ mod tests {
     #[tokio::test]
     async fn only_events_with_the_same_note_are_aggregated() {
         let server = ApiServer::new();
-        let (events, work) = Events::new(&server.client(), "baton-0");
+        let (events, work) = Events::new(&server.client(), "baton-0", RecoveryLimiter::default());
         for note in ["shop-1 is full", "shop-2 is full", "shop-1 is full"] {
             events.cluster(&key(), "uid", &KubernetesEvent { note: note.to_owned(), ..event("VolumeFull") });
         }
@@ -163,7 +169,7 @@ mod tests {
     async fn publishing_never_blocks_and_the_queue_is_bounded() {
         let server = ApiServer::new();
         server.set_faults(|_| Some(Fault::Hang));
-        let (events, work) = Events::new(&server.client(), "baton-0");
+        let (events, work) = Events::new(&server.client(), "baton-0", RecoveryLimiter::default());
         let work = tokio::spawn(work);
         let publishing = async {
             for count in 0..10 * QUEUE {

@@ -3,9 +3,12 @@
 //! Secrets are never listed or watched, so Baton needs only the `get` permission on them. Callers read them again every
 //! few seconds, and use a changed Secret immediately.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use secrecy::SecretString;
+use tokio::{sync::Mutex, time::Instant};
 
 use super::{
     deadline::{CallError, call},
@@ -13,6 +16,8 @@ use super::{
 };
 use crate::core::report::{reason::Reason, redact::redact};
 
+/// Time for which [`RecentSecret`] reuses a read.
+const RECENT: Duration = Duration::from_secs(1);
 /// The keys of a route's Secret that hold a password, a token or a TSIG key.
 const SECRET_KEYS: [&str; 3] = ["password", "token", "secret"];
 
@@ -101,6 +106,22 @@ pub(crate) async fn fetch(api: &Api<Secret>, name: &str) -> Result<Loaded, Secre
         Err(error) if error.is_not_found() => Err(SecretError::Missing(name.to_owned())),
         Err(error) if error.is_forbidden() => Err(SecretError::Forbidden(name.to_owned())),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// The last read of one Secret, which the recoveries of many clusters share for a moment.
+#[derive(Debug, Default)]
+pub(crate) struct RecentSecret(Mutex<Option<(Instant, Option<Loaded>)>>);
+
+impl RecentSecret {
+    /// Returns the Secret `name`, or `None` if it cannot be read.
+    pub(crate) async fn get(&self, api: &Api<Secret>, name: &str) -> Option<Loaded> {
+        let mut last = self.0.lock().await;
+        if last.as_ref().is_none_or(|(at, _)| at.elapsed() >= RECENT) {
+            let read = fetch(api, name).await.ok();
+            *last = Some((Instant::now(), read));
+        }
+        last.as_ref()?.1.clone()
     }
 }
 

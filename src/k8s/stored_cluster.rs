@@ -27,6 +27,15 @@ pub(crate) struct StoredCluster {
     pub(crate) status: Option<MysqlClusterStatus>,
 }
 
+impl StoredCluster {
+    /// Returns as much of a cluster as a write of its status needs.
+    pub(crate) fn without_spec(metadata: &ObjectMeta, status: Option<MysqlClusterStatus>) -> Self {
+        let ObjectMeta { name, namespace, uid, resource_version, .. } = metadata.clone();
+        let metadata = ObjectMeta { name, namespace, uid, resource_version, ..ObjectMeta::default() };
+        Self { types: Some(TypeMeta::resource::<MysqlCluster>()), metadata, spec: json!({}), status }
+    }
+}
+
 /// Returns the API for the clusters of a namespace.
 pub(crate) fn clusters(client: &Client, namespace: &str) -> Api<StoredCluster> {
     Api::namespaced(client.clone(), namespace)
@@ -38,8 +47,7 @@ pub(crate) async fn write_status(
     metadata: &ObjectMeta,
     status: &MysqlClusterStatus,
 ) -> Result<(), CallError> {
-    let types = Some(TypeMeta::resource::<MysqlCluster>());
-    let object = StoredCluster { types, metadata: metadata.clone(), spec: json!({}), status: None };
+    let object = StoredCluster::without_spec(metadata, None);
     let api = clusters(client, metadata.namespace.as_deref().unwrap_or_default());
     Box::pin(write_once(&api, &object, status.clone())).await
 }

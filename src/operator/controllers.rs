@@ -56,7 +56,8 @@ impl Controllers {
         if shared.shard.is_none_or(|shard| shard == 0) {
             let leading = shared.clone();
             // Only the holder of the Lease writes, and it has listed all objects and records before it took the Lease.
-            tasks.push(spawn(self.finalizers.clone().run(shared.low_priority_client.clone(), move || leading.leads())));
+            let may_write = move || leading.leads() && !leading.limiter.is_burst();
+            tasks.push(spawn(self.finalizers.clone().run(shared.low_priority_client.clone(), may_write)));
             tasks.push(spawn(optional_kinds::report_operations(shared.clone(), namespaces())));
             tasks.push(spawn(fleet::run(shared.clone(), namespaces())));
         }

@@ -176,6 +176,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let tick_ms = |task: &Self| task.scheduler.tick_ms(is_acting(task));
         let mut tick = pin!(ports.sleep_ms(tick_ms(&self)));
         loop {
+            let is_queued = self.recovery.permit.is_waiting();
             let step = async {
                 match self.recovery.runner_mut() {
                     Some(runner) => runner.next().await,
@@ -201,6 +202,7 @@ impl<W: ClusterPorts> Cluster<W> {
                     changed = !self.is_idle_and_down();
                 }
                 () = &mut tick => changed = false,
+                () = limiter::wait_for_turn(&*ports, &self.key), if is_queued => {}
                 // Requests for the cached state neither cause a reconcile pass nor delay the tick, however many there
                 // are.
                 Some(reply) = self.inputs.state_requests.recv() => {

@@ -81,7 +81,7 @@ pub enum JournalError {
 
 /// Persists the MysqlFailover records of one cluster, and routes its clients.
 pub trait Journal: Send + Sync + 'static {
-    /// Creates the MysqlFailover record of `recovery`, and wins its epoch by compare-and-swap on a fresh read. Fails
+    /// Creates the MysqlFailover record of `recovery`, and wins its epoch by compare-and-swap. Fails
     /// unless both succeed. Then waits for the hooks that can veto the recovery. Idempotent.
     fn begin(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 
@@ -95,6 +95,11 @@ pub trait Journal: Send + Sync + 'static {
     /// first. `None` means that the caller must wait and ask again. The default always grants a permit.
     fn turn(&self, _cluster: &ClusterKey, _priority: u32, _now: Mono) -> Option<RecoveryPermit> {
         Some(RecoveryPermit::free())
+    }
+
+    /// Checks whether [`Self::turn`] would now grant a permit that it has refused.
+    fn is_next(&self, _cluster: &ClusterKey, _now: Mono) -> bool {
+        false
     }
 
     /// Writes the current state of `recovery` to its MysqlFailover record.

@@ -5,14 +5,24 @@
 //!
 //! Namespaces share the permits evenly, and priorities count only within a namespace. A namespace without a running
 //! recovery can use a reserve, so that it does not wait for the recoveries of another.
+//!
+//! A *burst* lasts from the moment at which several recoveries run at once until the last has a writable primary. Work
+//! that no client waits for is held back during it.
 
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use baton_core::model::{id::ClusterKey, time::Mono};
+use tokio::{sync::watch, time::timeout};
+
+/// Longest time for which work waits for the end of a burst.
+pub const HOLD_MAX: Duration = Duration::from_secs(5);
+/// Number of concurrent recoveries with which a burst begins.
+const BURST_FROM: usize = 3;
 
 /// Maximum number of recoveries that have started and have no writable primary yet, not counting the reserve.
 ///
@@ -23,8 +33,8 @@ pub const CONCURRENT_RECOVERIES_MAX: usize = 16;
 /// recovery.
 const RESERVE: usize = 8;
 /// Number of recoveries that a paced limiter starts at once, and the time between further starts in milliseconds. A
-/// larger burst keeps a small API server from renewing the Lease in time, which interrupts all recoveries.
-const BURST: usize = 4;
+/// larger number keeps a small API server from renewing the Lease in time, which interrupts all recoveries.
+const AT_ONCE: usize = 4;
 const PACE_MS: u64 = 300;
 /// Time after which a cluster that has not repeated its request is removed from the queue, in milliseconds.
 const STALE_MS: u64 = 2000;
@@ -37,9 +47,12 @@ pub struct RecoveryLimiter(Arc<Mutex<Queue>>);
 
 #[derive(Debug, Default)]
 struct Queue {
-    taken: usize,
-    /// The permits in use, by namespace.
-    taken_by: BTreeMap<String, usize>,
+    /// The clusters whose permits count toward the limit, by the number of the permit.
+    counted: BTreeMap<u64, ClusterKey>,
+    /// Number of permits, including those that do not count.
+    running: usize,
+    is_burst: watch::Sender<bool>,
+    /// The next number of a queue entry or a permit.
     next: u64,
     /// Time of the last permit, if the limiter is paced.
     granted_at: Option<Mono>,
@@ -69,11 +82,12 @@ impl Queue {
     /// namespace that are running or queued before it. Lower rounds come first, and within a round the cluster that
     /// asked first.
     fn admits(&self, cluster: &ClusterKey, now: Mono) -> bool {
-        let taken_by = |namespace: &str| self.taken_by.get(namespace).copied().unwrap_or_default();
-        let paced = self.granted_at.map(|at| BURST.max(self.taken + usize::from(now.since_ms(at) >= PACE_MS)));
+        let taken = self.counted.len();
+        let taken_by = |namespace: &str| self.counted.values().filter(|key| key.namespace == namespace).count();
+        let paced = self.granted_at.map(|at| AT_ONCE.max(taken + usize::from(now.since_ms(at) >= PACE_MS)));
         let most = paced.unwrap_or(usize::MAX).min(CONCURRENT_RECOVERIES_MAX);
         let limit = |round: usize| if round == 0 { CONCURRENT_RECOVERIES_MAX + RESERVE } else { most };
-        if self.taken >= limit(taken_by(&cluster.namespace)) {
+        if taken >= limit(taken_by(&cluster.namespace)) {
             return false;
         }
         let mut waiting: Vec<_> = self.waiting.iter().collect();
@@ -86,13 +100,22 @@ impl Queue {
         }
         order.sort_unstable();
         let own = order.iter().enumerate().find(|(_, (.., key))| *key == cluster);
-        own.is_some_and(|(before, (round, ..))| self.taken + before < limit(*round))
+        own.is_some_and(|(before, (round, ..))| taken + before < limit(*round))
+    }
+
+    /// Counts a further running recovery, and returns the number of its permit.
+    fn start(&mut self) -> u64 {
+        (self.running, self.next) = (self.running + 1, self.next + 1);
+        if self.running >= BURST_FROM {
+            self.is_burst.send_replace(true);
+        }
+        self.next - 1
     }
 }
 
 /// Permit to run a recovery. Dropping it releases the permit.
 #[derive(Debug)]
-pub struct RecoveryPermit(Option<(RecoveryLimiter, String)>);
+pub struct RecoveryPermit(Option<(RecoveryLimiter, u64)>);
 
 impl RecoveryPermit {
     /// Creates a permit that does not count against any limit.
@@ -103,11 +126,12 @@ impl RecoveryPermit {
 
 impl Drop for RecoveryPermit {
     fn drop(&mut self) {
-        if let Some((turns, namespace)) = self.0.take() {
-            let mut queue = turns.queue();
-            queue.taken = queue.taken.saturating_sub(1);
-            if let Some(taken) = queue.taken_by.remove(&namespace).filter(|taken| *taken > 1) {
-                queue.taken_by.insert(namespace, taken - 1);
+        if let Some((limiter, number)) = self.0.take() {
+            let mut queue = limiter.queue();
+            queue.counted.remove(&number);
+            queue.running = queue.running.saturating_sub(1);
+            if queue.running == 0 {
+                queue.is_burst.send_replace(false);
             }
         }
     }
@@ -123,9 +147,31 @@ impl RecoveryLimiter {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the number of permits in use.
-    pub fn taken(&self) -> usize {
-        self.queue().taken
+    /// Checks whether a burst is going on.
+    pub fn is_burst(&self) -> bool {
+        *self.queue().is_burst.borrow()
+    }
+
+    /// Waits for the end of a burst, but at most [`HOLD_MAX`].
+    pub async fn after_burst(&self) {
+        let mut is_burst = self.queue().is_burst.subscribe();
+        drop(timeout(HOLD_MAX, is_burst.wait_for(|is_burst| !is_burst)).await);
+    }
+
+    /// Returns a permit for a recovery that another process has admitted. It counts only toward a burst.
+    pub fn join(&self) -> RecoveryPermit {
+        let number = self.queue().start();
+        RecoveryPermit(Some((self.clone(), number)))
+    }
+
+    /// Lets the permit of `cluster` count only toward a burst, because its recovery waits for a hook.
+    pub fn exempt(&self, cluster: &ClusterKey) {
+        self.queue().counted.retain(|_, key| key != cluster);
+    }
+
+    /// Checks whether the queued `cluster` would get a permit now.
+    pub fn is_next(&self, cluster: &ClusterKey, now: Mono) -> bool {
+        self.queue().admits(cluster, now)
     }
 
     /// Requests a permit for `cluster` at `now`. Higher priorities come first. `None` means that the cluster is queued
@@ -143,11 +189,11 @@ impl RecoveryLimiter {
             return None;
         }
         queue.waiting.remove(cluster);
-        queue.taken += 1;
         queue.granted_at = queue.granted_at.and(Some(now));
-        *queue.taken_by.entry(cluster.namespace.clone()).or_default() += 1;
+        let number = queue.start();
+        queue.counted.insert(number, cluster.clone());
         drop(queue);
-        Some(RecoveryPermit(Some((self.clone(), cluster.namespace.clone()))))
+        Some(RecoveryPermit(Some((self.clone(), number))))
     }
 }
 
@@ -176,7 +222,7 @@ mod tests {
         drop(first);
         let rest: Vec<_> = [waiting[2], waiting[1], &key(999)].map(|key| turns.try_acquire(key, 0, Mono(300))).into();
         assert!(rest.iter().all(Option::is_some), "there is a permit for every waiting cluster");
-        assert_eq!(turns.queue().taken, 3);
+        assert_eq!(turns.queue().counted.len(), 3);
     }
 
     #[test]
@@ -260,18 +306,36 @@ mod tests {
         let held: Vec<_> = (0..100).filter_map(ask).collect();
         assert_eq!(held.len(), CONCURRENT_RECOVERIES_MAX + RESERVE);
         drop(held);
-        assert!(turns.queue().taken_by.is_empty());
+        assert!(turns.queue().counted.is_empty());
     }
 
     #[test]
-    fn free_permit_does_not_count_against_the_limit() {
-        let turns = RecoveryLimiter::default();
-        drop(RecoveryPermit::free());
-        assert_eq!(turns.queue().taken, 0);
+    fn exempt_recovery_makes_room_for_the_next() {
+        let limiter = RecoveryLimiter::default();
+        let _held: Vec<_> =
+            (0..CONCURRENT_RECOVERIES_MAX + 2).map(|number| limiter.try_acquire(&key(number), 0, Mono(0))).collect();
+        let next = || [0, 1].map(|later| limiter.is_next(&key(CONCURRENT_RECOVERIES_MAX + later), Mono(0)));
+        assert_eq!(next(), [false, false]);
+        limiter.exempt(&key(0));
+        assert_eq!(next(), [true, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn burst_lasts_until_its_last_recovery_ends_and_holds_work_for_a_bounded_time() {
+        let (limiter, started) = (RecoveryLimiter::default(), tokio::time::Instant::now());
+        let mut held = vec![limiter.join(), limiter.join()];
+        limiter.after_burst().await;
+        assert_eq!(started.elapsed(), Duration::ZERO, "two recoveries are no burst");
+        held.push(limiter.join());
+        held.truncate(1);
+        limiter.after_burst().await;
+        assert_eq!(started.elapsed(), HOLD_MAX);
+        tokio::join!(limiter.after_burst(), async { drop(held) });
+        assert_eq!((started.elapsed(), limiter.is_burst()), (HOLD_MAX, false));
     }
 
     #[test]
-    fn paced_limiter_starts_a_burst_and_then_one_at_a_time() {
+    fn paced_limiter_starts_a_few_and_then_one_at_a_time() {
         let (limiter, mut held) = (RecoveryLimiter::paced(), Vec::new());
         for (at_ms, expected) in [(1000, 4), (1299, 4), (1300, 5), (1600, 6)] {
             let keys = (held.len()..20).map(|name| ClusterKey { namespace: "a".to_owned(), name: name.to_string() });

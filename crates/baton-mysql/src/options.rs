@@ -9,6 +9,7 @@ use std::{
 
 use mysql_async::Opts;
 use secrecy::{ExposeSecret, SecretString};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use baton_core::model::{
     id::ServerAddr,
@@ -27,6 +28,20 @@ pub struct Account {
 impl PartialEq for Account {
     fn eq(&self, other: &Self) -> bool {
         self.credentials() == other.credentials()
+    }
+}
+
+/// Includes the password, for the request to a waiting Job.
+impl Serialize for Account {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.credentials().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Account {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (user, password) = <(String, String)>::deserialize(deserializer)?;
+        Ok(Self { user, password: password.into() })
     }
 }
 
@@ -55,7 +70,7 @@ pub enum TlsMode {
 }
 
 /// Certificates or a key as PEM; never printed.
-#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug, Serialize, Deserialize)]
 #[debug("Pem({} bytes)", _0.len())]
 pub struct Pem(pub Vec<u8>);
 
@@ -173,7 +188,7 @@ impl Options {
 
 /// State that all sessions of a cluster share, and that outlives a change of their options. It is not a setting, so all
 /// values compare as equal.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Learned<T>(Arc<Mutex<T>>);
 
 impl<T> Learned<T> {

@@ -51,7 +51,7 @@ pub(crate) async fn of_record(client: &Client, namespace: &str, name: &str) -> R
 }
 
 /// Loads the desired state of the `MysqlCluster` `name`.
-pub(crate) async fn of_cluster(client: &Client, namespace: &str, name: &str) -> Result<Desired, ReadError> {
+async fn of_cluster(client: &Client, namespace: &str, name: &str) -> Result<Desired, ReadError> {
     let clusters: Api<MysqlCluster> = Api::namespaced(client.clone(), namespace);
     let cluster = call("read the MysqlCluster", clusters.get(name)).await?.with_generated_names();
     let secrets = Secrets::load(&Api::namespaced(client.clone(), namespace), &cluster.spec).await?;

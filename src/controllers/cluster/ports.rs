@@ -1,9 +1,9 @@
 //! Implements the engine's ports for one cluster: MySQL sessions, MysqlFailover records, routing, leadership and the
 //! clock.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 use super::{failpoint::passing, inputs};
 use crate::{
@@ -119,7 +119,7 @@ impl ClusterPorts {
 
     /// Raises `max_connections` for the Job that is to execute `recovery`, through a session that is already open.
     async fn make_room(&self, recovery: &Recovery, server: ServerAddr) {
-        let budget_ms = self.leader_until().map_or(0, |until| until.since_ms(self.now())).min(MAKE_ROOM_MS);
+        let budget_ms = self.leadership_left_ms().min(MAKE_ROOM_MS);
         if budget_ms == 0 {
             return;
         }
@@ -130,6 +130,33 @@ impl ClusterPorts {
                 tracing::warn!(recovery, %server, %error, "failed to raise max_connections for the failover Job")
             }
         }
+    }
+
+    /// Hands the record to its Job, and returns the recovery with that Job's name. A waiting Job is first offered the
+    /// record, which saves a write and two reads. Both ways are a compare-and-swap, so at most one takes effect.
+    async fn delegate(&self, mut recovery: Recovery) -> Result<Recovery, JournalError> {
+        let waiting = match self.jobs.as_ref().zip(recovery.job.as_ref()) {
+            Some((jobs, job)) if is_waiting(&job.name) => jobs.assigned(&recovery.record).await.ok(),
+            _ => None,
+        };
+        let Some((job, hooks)) = waiting.zip(self.hooks.as_ref()) else {
+            return self.records.delegate_to_job(&recovery).await.map(|()| recovery);
+        };
+        recovery.job.iter_mut().for_each(|named| job.name().clone_into(&mut named.name));
+        let Some(record) = self.records.offer(&recovery).await? else { return Ok(recovery) };
+        let until = Instant::now() + Duration::from_millis(self.leadership_left_ms());
+        let (cluster, servers) = (hooks.desired(), self.answering());
+        if let Err(error) = job.announce(Arc::clone(&cluster), servers.clone(), job.offer(record, until)).await {
+            tracing::debug!(recovery = recovery.record, error, "the waiting Job has not accepted the recovery yet");
+            self.records.delegate_to_job(&recovery).await?;
+            // If this request is lost, the Job reads the record or is replaced.
+            tokio::spawn(async move { job.announce(cluster, servers, Stage::Delegated).await });
+        }
+        Ok(recovery)
+    }
+
+    fn leadership_left_ms(&self) -> u64 {
+        self.leader_until().map_or(0, |until| until.since_ms(self.now()))
     }
 
     /// Notifies the hooks and the telemetry that the recovery's MysqlFailover record was written.
@@ -177,10 +204,14 @@ impl Journal for ClusterPorts {
             return Ok(());
         };
         if let Some(jobs) = self.jobs.as_ref().filter(|_| hooks.desired().policy.failover.by_job) {
-            jobs.announce(recovery, self.answering(), Stage::Beginning);
+            jobs.prepare(recovery, hooks.desired(), self.answering());
         }
+        let has_pre_check = hooks.prepare(recovery);
         passing("Begin", Box::pin(self.records.begin(recovery))).await?;
         self.written(recovery);
+        if has_pre_check {
+            self.limiter.exempt(self.records.key());
+        }
         hooks.await_pre_failover(recovery).await.map_err(JournalError::Vetoed)?;
         if let Some(proxies) = &self.proxies {
             Box::pin(proxies.begin(recovery, &self.servers)).await.map_err(JournalError::Vetoed)?;
@@ -190,6 +221,10 @@ impl Journal for ClusterPorts {
 
     fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
         self.limiter.try_acquire(cluster, priority, now)
+    }
+
+    fn is_next(&self, cluster: &ClusterKey, now: Mono) -> bool {
+        self.limiter.is_next(cluster, now)
     }
 
     async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
@@ -270,12 +305,13 @@ impl Jobs for ClusterPorts {
     }
 
     async fn start_job(&self, recovery: &Recovery) -> Result<(), String> {
-        match self.jobs.as_ref().zip(recovery.job.as_ref()) {
-            Some((jobs, job)) if is_waiting(&job.name) => {
-                let connected = jobs.connect(recovery, || self.answering(), |server| self.make_room(recovery, server));
+        match self.jobs.as_ref().zip(self.hooks.as_ref()).zip(recovery.job.as_ref()) {
+            Some(((jobs, hooks), job)) if is_waiting(&job.name) => {
+                let make_room = |server| self.make_room(recovery, server);
+                let connected = jobs.connect(recovery, hooks.desired(), || self.answering(), make_room);
                 passing("StartJob", Box::pin(connected)).await
             }
-            Some((jobs, job)) => passing("StartJob", jobs.start(&job.name, &recovery.record)).await,
+            Some(((jobs, _), job)) => passing("StartJob", jobs.start(&job.name, &recovery.record)).await,
             None => {
                 Err("Jobs are disabled; set jobs.enabled in the Helm chart, or start the operator with --job-image"
                     .to_owned())
@@ -284,9 +320,10 @@ impl Jobs for ClusterPorts {
     }
 
     async fn leave(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        passing("Leave", Box::pin(self.records.delegate_to_job(recovery))).await?;
-        self.jobs.as_ref().inspect(|jobs| jobs.announce(recovery, self.answering(), Stage::Delegated));
-        self.written(recovery);
+        let recovery = passing("Leave", Box::pin(self.delegate(recovery.clone()))).await?;
+        let job = recovery.job.as_ref().map(|job| job.name.as_str());
+        tracing::info!(recovery = recovery.record, job, "delegated the recovery to a Job");
+        self.written(&recovery);
         Ok(())
     }
 }

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     controllers::shared::WritePermits,
     core::model::id::ClusterKey,
+    engine::recovery_limiter::RecoveryLimiter,
     k8s::{
         deadline::{CALL, CallError, call},
         status::update_from,
@@ -87,6 +88,7 @@ pub struct StatusWriter {
     newest: Option<Stored>,
     pace: Duration,
     permits: WritePermits,
+    limiter: RecoveryLimiter,
 }
 
 impl StatusWriter {
@@ -98,12 +100,14 @@ impl StatusWriter {
             newest: None,
             pace: PACE,
             permits: WritePermits::default(),
+            limiter: RecoveryLimiter::default(),
         }
     }
 
-    /// Shares the limit on concurrent writes with the writers of other clusters.
-    pub(crate) fn with_permits(self, permits: WritePermits) -> Self {
-        Self { permits, ..self }
+    /// Shares the limit on concurrent writes with the writers of other clusters, and holds writes back during a burst
+    /// of recoveries.
+    pub(crate) fn with_limits(self, permits: WritePermits, limiter: RecoveryLimiter) -> Self {
+        Self { permits, limiter, ..self }
     }
 
     /// Overrides the minimum time between two ordinary writes.
@@ -152,6 +156,7 @@ impl StatusWriter {
             let Some(writing) = permit.take() else {
                 // The desired status and the leadership can change while waiting for a write permit, so both are
                 // checked again.
+                self.limiter.after_burst().await;
                 permit = Arc::clone(&self.permits.0).acquire_owned().await.ok();
                 continue;
             };

@@ -330,9 +330,7 @@ fn ports(
     pods.update(&spec.policy.servers, |_| false);
     let ports = Arc::new(ClusterPorts {
         servers,
-        records: Records::new(&shared.client, key.clone())
-            .with_finalizers(shared.limiter.clone())
-            .with_pods(pods.clone()),
+        records: Records::new(&shared.client, key.clone()).of_operator(shared.clusters.clone()).with_pods(pods.clone()),
         switchovers: Switchovers::new(&shared.client, &key.namespace),
         operations: Some(Operations::new(&shared.client, &key.namespace).with_pods(pods.clone())),
         routing,

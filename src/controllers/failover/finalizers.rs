@@ -1,9 +1,8 @@
 //! Keeps the recovery finalizer on a `MysqlCluster` and its `MysqlFailover` while the recovery runs. A
 //! `MysqlCluster` also keeps it while Baton would have to restore settings of its servers.
 //!
-//! The executor of a recovery normally adds and removes the finalizer itself. This task corrects what the executor leaves:
-//! after a crash, a failed patch or a Job, and when a deletion has waited for its time limit. It works from the watches, so
-//! it makes no API call while every finalizer is correct.
+//! A recovery only adds the finalizer to its record. This task makes all other changes, so that no failover waits for them.
+//! It works from the watches, and makes no API call while every finalizer is correct.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -115,12 +114,12 @@ impl Finalizers {
         self.lock().records = tracked.collect();
     }
 
-    /// Corrects finalizers while `is_leader` returns true. Runs until it is dropped.
-    pub(crate) async fn run(self, client: Client, is_leader: impl Fn() -> bool + Send + Sync) {
+    /// Corrects finalizers while `may_write` returns true. Runs until it is dropped.
+    pub(crate) async fn run(self, client: Client, may_write: impl Fn() -> bool + Send + Sync) {
         let mut since: BTreeMap<Correction, Instant> = BTreeMap::new();
         loop {
             sleep(INTERVAL).await;
-            let mut due = if is_leader() { self.lock().corrections(Timestamp::now()) } else { BTreeMap::new() };
+            let mut due = if may_write() { self.lock().corrections(Timestamp::now()) } else { BTreeMap::new() };
             since.retain(|correction, _| due.contains_key(correction));
             due.retain(|correction, _| {
                 since.entry(correction.clone()).or_insert_with(Instant::now).elapsed() >= SETTLE

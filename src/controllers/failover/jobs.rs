@@ -3,14 +3,15 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use tokio::time::Instant;
+use tokio::{sync::Mutex, time::Instant};
 
 use crate::{
     controllers::{
+        model::desired::Desired,
         shared::{JobSettings, Shared},
         waiting::{
             self, Pool, PoolSpec, WaitingJob,
-            protocol::{self, Connection, Connections, Stage},
+            protocol::{self, Connection, Connections, Offer, Stage},
         },
     },
     core::{
@@ -21,6 +22,7 @@ use crate::{
         deadline::{allowance_ms, extended},
         jobs::{self, Jobs, Task, Work, pod::Program},
     },
+    v1alpha1::MysqlFailover,
 };
 
 /// Part of the Job name that marks it as a failover Job.
@@ -50,6 +52,41 @@ pub(crate) struct FailoverJobs {
     /// Value of `--lease-tier` for the Job. It determines how soon the operator takes over from a dead Job.
     tier: String,
     pub(crate) pool: Option<Pool>,
+    assignment: Arc<Mutex<Option<Assignment>>>,
+}
+
+/// The waiting Job that serves one recovery.
+#[derive(Debug, Clone)]
+pub(crate) struct Assignment {
+    record: String,
+    job: Arc<WaitingJob>,
+    /// A reading of the Job's clock, and the time at which it arrived.
+    clock: (u64, Instant),
+}
+
+impl Assignment {
+    pub(crate) fn name(&self) -> &str {
+        &self.job.name
+    }
+
+    /// Tells the Job about the recovery. Returns its connections to `servers` that are not open.
+    pub(crate) async fn announce(
+        &self,
+        cluster: Arc<Desired>,
+        servers: Vec<ServerAddr>,
+        stage: Stage,
+    ) -> Result<Connections, String> {
+        let record = self.record.clone();
+        let failover = protocol::Failover { cluster, record, servers, stage, allowance_ms: allowance_ms() };
+        self.job.post(protocol::FAILOVER, &failover).await
+    }
+
+    /// Returns an offer that the Job can accept until `until`, at the latest.
+    pub(crate) fn offer(&self, record: MysqlFailover, until: Instant) -> Stage {
+        let (job_ms, arrived) = self.clock;
+        let later_ms = u64::try_from(until.saturating_duration_since(arrived).as_millis()).unwrap_or_default();
+        Stage::Offered(Box::new(Offer { record, accept_by_ms: job_ms.saturating_add(later_ms) }))
+    }
 }
 
 impl FailoverJobs {
@@ -59,7 +96,14 @@ impl FailoverJobs {
         let pod = waiting::pod::of_baton(&setup, &["--failovers-in", &key.namespace, "--lease-tier", &tier], true);
         let spec = PoolSpec { namespace: &key.namespace, name: WAITING, pod };
         let pool = shared.pools.pool(&shared.low_priority_client, &setup, spec);
-        Some(Self { jobs: Jobs::new(&shared.client, setup), key: key.clone(), uid: uid.to_owned(), tier, pool })
+        Some(Self {
+            jobs: Jobs::new(&shared.client, setup),
+            key: key.clone(),
+            uid: uid.to_owned(),
+            tier,
+            pool,
+            assignment: Arc::default(),
+        })
     }
 
     fn ready(&self) -> impl Iterator<Item = Arc<WaitingJob>> {
@@ -67,34 +111,33 @@ impl FailoverJobs {
     }
 
     /// Returns the name of the Job for the MysqlFailover `record`: a waiting one, or else a new one. `request` is the UID
-    /// of the user's request object, or empty for an automatic failover.
+    /// of the user's request object, or empty for an automatic failover. Another waiting Job may be assigned instead.
     pub(crate) fn name(&self, record: &str, request: &str) -> String {
         let new = || jobs::name(&format!("{}{request}", self.uid), record, PURPOSE);
         self.ready().next().map_or_else(new, |job| job.name.clone())
     }
 
-    fn job_of(&self, recovery: &Recovery) -> Option<Arc<WaitingJob>> {
-        let named = recovery.job.as_ref().filter(|job| job.problem.is_empty())?;
-        self.ready().find(|job| job.name == named.name)
+    /// Returns the waiting Job of the MysqlFailover `record`. At first, that is the one that answers first, because the
+    /// outage may have taken another one with it.
+    pub(crate) async fn assigned(&self, record: &str) -> Result<Assignment, String> {
+        let mut assignment = self.assignment.lock().await;
+        let is_ready = |it: &Assignment| self.ready().any(|job| job == it.job);
+        if let Some(assigned) = assignment.as_ref().filter(|it| it.record == record && is_ready(it)) {
+            return Ok(assigned.clone());
+        }
+        let (job, status) = self.pool.as_ref().ok_or(NOT_READY)?.fastest().await.ok_or(NOT_READY)?;
+        let clock = (status.now_ms, Instant::now());
+        Ok(assignment.insert(Assignment { record: record.to_owned(), job, clock }).clone())
     }
 
-    /// Returns the request that tells the waiting Job of `recovery` to connect to `servers`. Returns `None` unless that
-    /// Job is ready.
-    fn announcement(
-        &self,
-        recovery: &Recovery,
-        servers: Vec<ServerAddr>,
-        stage: Stage,
-    ) -> Option<impl Future<Output = Result<Connections, String>> + Send + use<>> {
-        let job = self.job_of(recovery)?;
-        let (cluster, record) = (self.key.name.clone(), recovery.record.clone());
-        let failover = protocol::Failover { cluster, record, servers, stage, allowance_ms: allowance_ms() };
-        Some(async move { job.post(protocol::FAILOVER, &failover).await })
-    }
-
-    /// Informs the waiting Job without waiting for it. If the request is lost, the Job reads the record or is replaced.
-    pub(crate) fn announce(&self, recovery: &Recovery, servers: Vec<ServerAddr>, stage: Stage) {
-        drop(self.announcement(recovery, servers, stage).map(tokio::spawn));
+    /// Tells a waiting Job to connect to `servers`, without waiting for it. [`Self::connect`] repeats that.
+    pub(crate) fn prepare(&self, recovery: &Recovery, cluster: Arc<Desired>, servers: Vec<ServerAddr>) {
+        if recovery.job.as_ref().is_some_and(|job| job.problem.is_empty() && is_waiting(&job.name)) {
+            let (jobs, record) = (self.clone(), recovery.record.clone());
+            tokio::spawn(
+                async move { jobs.assigned(&record).await?.announce(cluster, servers, Stage::Beginning).await },
+            );
+        }
     }
 
     /// Waits until the waiting Job of `recovery` reaches all `servers`. With fewer, it would choose worse than the
@@ -102,17 +145,25 @@ impl FailoverJobs {
     pub(crate) async fn connect<F: Future>(
         &self,
         recovery: &Recovery,
+        cluster: Arc<Desired>,
         servers: impl Fn() -> Vec<ServerAddr>,
         make_room: impl Fn(ServerAddr) -> F,
     ) -> Result<(), String> {
         if recovery.phase != Phase::Pending {
             // The leader promotes, and the Job's logins would delay that.
-            return self.job_of(recovery).ok_or(NOT_READY)?.heartbeat(false).await.map(drop);
+            return self.assigned(&recovery.record).await.map(drop);
         }
-        let (mut since, mut enlarged) = (Instant::now(), BTreeSet::new());
+        let (mut since, mut enlarged, mut may_reassign) = (Instant::now(), BTreeSet::new(), true);
         loop {
-            let request = self.announcement(recovery, servers(), Stage::Waiting);
-            let missing = request.ok_or(NOT_READY)?.await?;
+            let job = self.assigned(&recovery.record).await?;
+            let missing = match job.announce(Arc::clone(&cluster), servers(), Stage::Waiting).await {
+                // The Job was lost during the pre-check.
+                Err(_) if std::mem::take(&mut may_reassign) => {
+                    (*self.assignment.lock().await, since) = (None, Instant::now());
+                    continue;
+                }
+                missing => missing?,
+            };
             let Some((server, connection)) = missing.first_key_value() else { return Ok(()) };
             let mut full = Vec::new();
             for (server, connection) in &missing {
@@ -169,7 +220,14 @@ mod tests {
         };
         let key = ClusterKey { namespace: "prod".to_owned(), name: "shop".to_owned() };
         let (uid, tier) = ("uid".to_owned(), "Fast".to_owned());
-        let jobs = FailoverJobs { jobs: Jobs::new(&server.client(), setup), key, uid, tier, pool: None };
+        let jobs = FailoverJobs {
+            jobs: Jobs::new(&server.client(), setup),
+            key,
+            uid,
+            tier,
+            pool: None,
+            assignment: Arc::default(),
+        };
         let (first, second) = (jobs.name("drill", "1"), jobs.name("drill", "2"));
         for name in [&first, &second] {
             jobs.start(name, "drill").await.unwrap();

@@ -21,21 +21,21 @@ mod requests;
 
 pub use baton_client::records::history;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use baton_client::records::translate::{read_phase, status_of};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::{Api, Client, ResourceExt, core::DeserializeGuard};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::{
-    controllers::model,
+    controllers::model::{self, Known},
     core::{
         failover::recovery::{FailedRole, Phase, Recovery},
         model::id::ClusterKey,
     },
-    engine::{ports::JournalError, recovery_limiter::RecoveryLimiter},
+    engine::ports::JournalError,
     k8s::{
         cache,
         conditions::{self, DesiredCondition},
@@ -44,7 +44,7 @@ use crate::{
         stored_cluster::{self, StoredCluster},
     },
     telemetry::metrics::phase_name,
-    v1alpha1::{MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
+    v1alpha1::{MysqlCluster, MysqlClusterStatus, MysqlFailover, MysqlFailoverStatus, mysql_cluster::FailoverSummary},
 };
 
 /// Deadline for each API call about a `MysqlFailover` record. It is short, because these calls are on the failover
@@ -62,10 +62,9 @@ pub struct Records {
     /// operator, whose authority is the leader election Lease.
     lease_s: Option<u32>,
     /// The latest version of the running recovery's `MysqlFailover` that this process has written or read.
-    newest: Mutex<Option<MysqlFailover>>,
-    /// Limiter that counts this process's concurrent recoveries. Set only if this store patches finalizers, which a Job
-    /// has no permission to do.
-    limiter: Option<RecoveryLimiter>,
+    newest: Arc<Mutex<Option<MysqlFailover>>>,
+    /// The watched clusters. Set only in the operator, which also gives its records a finalizer.
+    watched: Option<watch::Receiver<Known>>,
     /// Names of the cluster's pods, for `status.pods` of its records.
     pods: pods::KnownPods,
 }
@@ -123,7 +122,12 @@ impl Records {
         let clusters = stored_cluster::clusters(client, &key.namespace);
         let records = Api::namespaced(client.clone(), &key.namespace);
         let (newest, pods) = Default::default();
-        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest, limiter: None, pods }
+        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest, watched: None, pods }
+    }
+
+    /// Configures the store for the operator.
+    pub(crate) fn of_operator(self, watched: watch::Receiver<Known>) -> Self {
+        Self { watched: Some(watched), ..self }
     }
 
     /// Overrides the deadline for each API call.
@@ -147,15 +151,18 @@ impl Records {
         if recovery.cause.is_forced() {
             return Box::pin(self.begin_request(recovery)).await;
         }
-        let cluster = self.cluster().await?;
         let name = recovery.record.clone();
+        // A first start is recognized by the spec.
+        let is_due = |it: &StoredCluster| {
+            !recovery.cause.reopens() && matches!(epoch_swap(it, &name, recovery), Ok(Swap::Write(_)))
+        };
+        let cluster = self.watched_or_read(is_due).await?;
         epoch_swap(&cluster, &name, recovery)?;
         // A failover Job works only on an existing `MysqlFailover`, and has no permission to create one.
-        let (protected, record) = match self.lease_s {
-            Some(_) => (None, self.record(&name).await),
-            None => Box::pin(self.protect_during(&cluster, self.create(&cluster, &name, recovery))).await,
+        let record = match self.lease_s {
+            Some(_) => self.record(&name).await?,
+            None => Box::pin(self.create(&cluster, &name, recovery)).await?,
         };
-        let (cluster, record) = (protected.unwrap_or(cluster), record?);
         // No server is changed until both writes have succeeded, so they can be concurrent.
         let written = Box::pin(self.write(record, recovery, WriteAccess::Begin));
         let epoch = Box::pin(self.raise_epoch(cluster, &name, recovery));
@@ -163,17 +170,24 @@ impl Records {
         written.and(epoch)
     }
 
-    /// Writes the status of the recovery's `MysqlFailover`, and removes the finalizers if the recovery has finished.
+    /// Writes the status of the recovery's `MysqlFailover`.
     ///
     /// # Errors
     /// As [`Self::begin`].
     pub async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let record = self.cached_or_read(&recovery.record).await?;
-        Box::pin(self.write(record, recovery, WriteAccess::Own)).await?;
-        if recovery.phase.finished() {
-            Box::pin(self.release()).await;
+        Box::pin(self.write(record, recovery, WriteAccess::Own)).await
+    }
+
+    /// Returns the watched cluster, without its spec, if `is_due` finds that it must be written. The compare-and-swap
+    /// then shows whether it was current. Any other conclusion needs a read.
+    async fn watched_or_read(&self, is_due: impl Fn(&StoredCluster) -> bool) -> Result<StoredCluster, JournalError> {
+        let without_spec = |it: &Arc<MysqlCluster>| StoredCluster::without_spec(&it.metadata, it.status.clone());
+        let watched = self.watched.as_ref().and_then(|all| all.borrow().get(&self.key).map(without_spec));
+        match watched.filter(is_due) {
+            Some(cluster) => Ok(cluster),
+            None => self.cluster().await,
         }
-        Ok(())
     }
 
     async fn cluster(&self) -> Result<StoredCluster, JournalError> {
@@ -265,12 +279,19 @@ impl Records {
         what: &'static str,
         change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
     ) -> Result<(), JournalError> {
+        self.update_status_of(&self.cluster().await?, what, change).await
+    }
+
+    /// Like [`Self::update_status`], starting from the version `cluster`.
+    async fn update_status_of(
+        &self,
+        cluster: &StoredCluster,
+        what: &'static str,
+        change: impl Fn(&StoredCluster, &mut MysqlClusterStatus) -> Result<bool, JournalError>,
+    ) -> Result<(), JournalError> {
         let change = &change;
         let attempt = |newer: Option<StoredCluster>| async move {
-            let mut cluster = match newer {
-                Some(cluster) => cluster,
-                None => self.cluster().await?,
-            };
+            let mut cluster = newer.unwrap_or_else(|| cluster.clone());
             let mut status = cluster.status.clone().unwrap_or_default();
             if !change(&cluster, &mut status)? {
                 return Ok(Attempt::Done(()));

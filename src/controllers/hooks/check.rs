@@ -96,6 +96,7 @@ struct Checker {
 
 impl Checker {
     async fn run(mut self, setup: Option<Setup>, result: watch::Sender<Option<HookCheck>>) {
+        let secret = Arc::default();
         loop {
             let (obstacle, doubt) = match Box::pin(self.check(setup.as_ref())).await {
                 Ok(()) => (None, None),
@@ -103,7 +104,12 @@ impl Checker {
                 Err(Finding::Doubt(reason)) => (None, Some(reason)),
             };
             let pause = if obstacle.is_some() || doubt.is_some() { RETRY } else { INTERVAL };
-            result.send_replace(Some(HookCheck { obstacle, doubt, pool: self.pool.clone() }));
+            result.send_replace(Some(HookCheck {
+                obstacle,
+                doubt,
+                pool: self.pool.clone(),
+                secret: Arc::clone(&secret),
+            }));
             match self.pool.as_ref().map(|pool| pool.latest.clone()) {
                 Some(mut state) => {
                     state.mark_unchanged();
@@ -144,8 +150,10 @@ impl Checker {
         };
         let secrets = Api::namespaced(self.client.clone(), &self.key.namespace);
         let unknown = || Finding::Doubt("the test of its login did not finish".to_owned());
-        let (mut command, (job, _)) =
-            command(setup, &self.hook, work, &secrets).await.zip(pool.fastest().await).ok_or_else(unknown)?;
+        let (mut command, (job, _)) = command(setup, &self.hook, work, &secrets, &Default::default())
+            .await
+            .zip(pool.fastest().await)
+            .ok_or_else(unknown)?;
         command.env.extend(sql.params.iter().map(|name| (name.clone(), String::new())));
         command.env.push(("BATON_DRY_RUN".to_owned(), true.to_string()));
         let command = Command { timeout_ms: LOGIN_MS + allowance_ms(), start_by_ms: u64::MAX, ..command };

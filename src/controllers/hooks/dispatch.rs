@@ -26,7 +26,7 @@ use crate::{
             self, Outcome, Work,
             pod::{Setup, own_container},
         },
-        secrets::fetch,
+        secrets::RecentSecret,
     },
     v1alpha1::mysql_cluster::Hook,
 };
@@ -157,7 +157,9 @@ impl Dispatch {
         }
         let Ok(task) = call.task().await else { return Start::OwnJob };
         let secrets = Api::namespaced(call.context.shared.client.clone(), &call.context.key.namespace);
-        let Some(command) = command(call.setup, call.hook, task.work, &secrets).await else { return Start::OwnJob };
+        let Some(command) = command(call.setup, call.hook, task.work, &secrets, &check.secret).await else {
+            return Start::OwnJob;
+        };
         let Some((job, status)) = pool.fastest().await else { return Start::OwnJob };
         let start_by_ms = status.now_ms + START_MS + allowance_ms();
         if call.context.shared.leads() {
@@ -192,11 +194,17 @@ impl Dispatch {
 
 /// Returns the process that the hook's own container would run. Returns `None` if only a pod of its own can do that, or
 /// can show why not.
-pub(super) async fn command(setup: &Setup, hook: &Hook, work: Work, secrets: &Api<Secret>) -> Option<Command> {
+pub(super) async fn command(
+    setup: &Setup,
+    hook: &Hook,
+    work: Work,
+    secrets: &Api<Secret>,
+    recent: &RecentSecret,
+) -> Option<Command> {
     let container = own_container(jobs::template(setup, &work).spec.as_mut()?)?.clone();
     let declared = container.env.unwrap_or_default();
     let (command, mut env) = match work {
-        Work::Program(_) => (Vec::new(), secret_values(hook, secrets, &declared).await?),
+        Work::Program(_) => (Vec::new(), secret_values(hook, secrets, recent, &declared).await?),
         // The kubelet has given a prestarted pod its Secrets.
         _ => (container.command?, Vec::new()),
     };
@@ -207,12 +215,17 @@ pub(super) async fn command(setup: &Setup, hook: &Hook, work: Work, secrets: &Ap
 }
 
 /// Reads the one Secret of a built-in hook, and returns the variables that hold its values.
-async fn secret_values(hook: &Hook, secrets: &Api<Secret>, declared: &[EnvVar]) -> Option<Vec<(String, String)>> {
+async fn secret_values(
+    hook: &Hook,
+    secrets: &Api<Secret>,
+    recent: &RecentSecret,
+    declared: &[EnvVar],
+) -> Option<Vec<(String, String)>> {
     let keys = declared.iter().filter_map(|it| Some((&it.name, it.value_from.as_ref()?.secret_key_ref.as_ref()?)));
     let keys: Vec<_> = keys.collect();
     let mounted = hook.http.as_ref().and_then(|http| http.secret_name.as_ref());
     let Some(name) = mounted.or(keys.first().map(|(_, key)| &key.name)) else { return Some(Vec::new()) };
-    let values: BTreeMap<_, _> = fetch(secrets, name).await.ok()?.texts().collect();
+    let values: BTreeMap<_, _> = recent.get(secrets, name).await?.texts().collect();
     let whole =
         mounted.map(|_| ("BATON_HTTP_SECRET_VALUES".to_owned(), literal(&serde_json::json!(values).to_string())));
     let needed = keys.into_iter().filter(|(_, key)| key.optional != Some(true) || values.contains_key(&key.key));

@@ -27,7 +27,7 @@ use crate::{
         },
         model::{self, hook::Run},
     },
-    engine::ports::JournalError,
+    engine::{ports::JournalError, recovery_limiter::HOLD_MAX},
     k8s::jobs::Outcome,
     telemetry::event::{Event, hook::HookEnded},
 };
@@ -53,6 +53,8 @@ pub(super) struct HookRunner {
     begun: Option<Instant>,
     /// Time since which the recovery has waited for a server or a user.
     blocked_since: Option<Instant>,
+    /// Time at which this task first saw a burst of recoveries.
+    burst_since: Option<Instant>,
     /// The veto of the attempt before this one, in the same outage.
     earlier_veto: Option<String>,
 }
@@ -73,6 +75,7 @@ impl HookRunner {
             context,
             order,
             blocked_since: None,
+            burst_since: None,
             updates,
             outcomes,
             runs,
@@ -96,8 +99,9 @@ impl HookRunner {
             if self.context.shared.leads() {
                 self.begun.get_or_insert_with(Instant::now);
                 self.skip_repeated_messages(&recovery);
-                polls.extend(self.polls(&recovery));
-                if polls.is_empty() && self.persist_if_finished(&recovery).await {
+                let held = self.held(&recovery);
+                polls.extend(self.polls(&recovery, &held));
+                if polls.is_empty() && held.is_empty() && self.persist_if_finished(&recovery).await {
                     return;
                 }
             }
@@ -140,11 +144,36 @@ impl HookRunner {
         self.outcomes.send_replace(self.runs.iter().map(|state| state.ran.outcome.clone()).collect());
     }
 
+    /// Returns the runs that must not start yet, because they would take CPU time from a burst of failovers. Vetoes and
+    /// `dns` hooks are never held. Afterwards, the runs for the start of the failover still come before those for its end.
+    fn held(&mut self, recovery: &Recovery) -> BTreeSet<usize> {
+        let is_burst = is_retried(recovery) && self.context.shared.limiter.is_burst();
+        self.burst_since = self.burst_since.or(is_burst.then(Instant::now));
+        if self.burst_since.is_none_or(|since| since.elapsed() >= HOLD_MAX) {
+            return BTreeSet::new();
+        }
+        let desired = Arc::clone(&self.context.desired.borrow());
+        let (runs, done) = self.ends();
+        let is_early =
+            |run: &Run| matches!(run.on, model::hook::Event::OnFailureDetection | model::hook::Event::PreFailover);
+        let is_open =
+            |index: &usize| done[*index].is_none() && hook::due(recovery, &desired.policy.hooks, &runs, &done, *index);
+        let open = Vec::from_iter((0..runs.len()).filter(is_open));
+        let has_early = open.iter().any(|index| is_early(&runs[*index]));
+        let is_held = |index: &usize| {
+            let run = &runs[*index];
+            let is_urgent = self.is_blocking(run) || desired.hook(&run.hook).is_some_and(|hook| hook.dns.is_some());
+            !is_urgent && !self.runs[*index].is_committed() && (is_burst || has_early && !is_early(run))
+        };
+        open.into_iter().filter(is_held).collect()
+    }
+
     /// Returns the pause before the Job of a hook run is polled again.
     fn pause(&self) -> Duration {
         let gated = self.runs.iter().any(|state| self.is_blocking(&state.ran.run) && state.ended().is_none());
         // Poll young Jobs more often, because most hooks are short and the next hook may be waiting for this one.
-        if gated {
+        let may_hold = self.burst_since.is_some_and(|since| since.elapsed() < HOLD_MAX);
+        if gated || may_hold {
             FAST_POLL_INTERVAL
         } else {
             (self.created_at.elapsed() / 4).clamp(FAST_POLL_INTERVAL, POLL_INTERVAL)
@@ -198,9 +227,13 @@ impl HookRunner {
         }
     }
 
-    /// Starts a poll for each hook run that is due and not in `polling`, in the order of the spec. The first poll of a
+    /// Starts a poll for each hook run that is due and not in `polling` or `held`, in the order of the spec. The first poll of a
     /// run creates its Job.
-    fn polls(&mut self, recovery: &Arc<Recovery>) -> Vec<BoxFuture<'static, (usize, RunState)>> {
+    fn polls(
+        &mut self,
+        recovery: &Arc<Recovery>,
+        held: &BTreeSet<usize>,
+    ) -> Vec<BoxFuture<'static, (usize, RunState)>> {
         let configured = self.context.desired.borrow().policy.hooks.clone();
         let (all, done) = self.ends();
         // A recovery that stays blocked is unsuccessful so far, and may never end by itself.
@@ -209,7 +242,7 @@ impl HookRunner {
         let (polling, progress) = (&mut self.polling, given_up.as_ref().unwrap_or(recovery));
         let due = |(index, state): &(usize, &RunState)| {
             let is_due = state.is_committed() || hook::due(progress, &configured, &all, &done, *index);
-            state.ended().is_none() && is_due && polling.insert(*index)
+            state.ended().is_none() && is_due && !held.contains(index) && polling.insert(*index)
         };
         let poll = |(index, state): (usize, &RunState)| {
             let (context, recovery) = (Arc::clone(&self.context), Arc::clone(recovery));

@@ -415,3 +415,29 @@ async fn late_notice_of_a_finished_failover_repeats_no_hook() {
     sleep(Duration::from_secs(10)).await;
     assert_eq!(calls_for_jobs(), before);
 }
+
+#[tokio::test(start_paused = true)]
+async fn burst_holds_hooks_that_cannot_veto_for_a_bounded_time_and_keeps_their_order() {
+    for ends in [true, false] {
+        let (server, hooks) = Fixture::new().await.lead();
+        hooks.context.shared.wait_until_leads(true).await;
+        let mut burst = Vec::from([(); 3].map(|()| hooks.context.shared.limiter.join()));
+        let created = || {
+            let calls = server.calls().into_iter().filter(|it| it.resource == "jobs" && it.verb == Verb::Create);
+            calls.map(|it| it.name).collect::<std::collections::BTreeSet<_>>().len()
+        };
+        let mut failover = failover(&[Event::OnFailureDetection, Event::PreFailover, Event::PostPrimaryFailover]);
+        hooks.recorded(&failover);
+        succeed(&server, &wait_for_calls(&server, Verb::Create, 1).await);
+        assert_eq!(hooks.await_pre_failover(&failover).await, Ok(()));
+        failover.phase = Phase::Writable;
+        hooks.recorded(&failover);
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(created(), 1, "only the veto has run");
+        burst.retain(|_| !ends);
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(created(), if ends { 2 } else { 1 }, "the hook for the end waits for that for the start");
+        sleep(crate::engine::recovery_limiter::HOLD_MAX).await;
+        assert_eq!(created(), 3);
+    }
+}

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     core::{
         diagnose::discovery::SERVERS_MAX,
@@ -22,10 +24,11 @@ const CONNECT_MS: u64 = 1000;
 pub(crate) use crate::mysql::options::{Account, Pem};
 
 /// The state that all sessions of one cluster share.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct SessionState {
     /// The servers that have had TLS.
     pub(crate) had_tls: Learned<BTreeSet<ServerAddr>>,
+    #[serde(skip)]
     admitted: Learned<Option<Admitted>>,
 }
 
@@ -49,7 +52,7 @@ impl SessionState {
 }
 
 /// Connection settings for the servers of a cluster.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Connect {
     /// The account with which Baton logs in.
     pub account: Account,

@@ -1,5 +1,7 @@
 //! The routes that a cluster's spec requests: Services, a DNS name, proxies and Consul keys.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     core::fleet::object_name,
     v1alpha1::{
@@ -9,7 +11,7 @@ use crate::{
 };
 
 /// Role of the servers to which a Service points.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ServiceRole {
     /// The writable primary.
     Primary,
@@ -18,7 +20,7 @@ pub enum ServiceRole {
 }
 
 /// A Service that a cluster's spec requests.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceConfig {
     /// Name of the Service.
     pub service: String,
@@ -83,15 +85,19 @@ pub struct ConsulRoute {
 }
 
 /// All routes that a cluster's spec requests, except the primary Service.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExternalRoutes {
     /// DNS name of the primary.
+    #[serde(skip)]
     pub dns: Option<DnsRoute>,
     /// HAProxy server entries for the primary.
+    #[serde(skip)]
     pub proxies: Vec<HaProxyRoute>,
     /// ProxySQL hostgroups.
+    #[serde(skip)]
     pub hostgroups: Vec<ProxySqlRoute>,
     /// Consul keys, with one entry per datacenter.
+    #[serde(skip)]
     pub keys: Vec<ConsulRoute>,
     /// The Service that points to the replicas.
     pub readers: Option<ServiceConfig>,
@@ -102,13 +108,14 @@ pub struct ExternalRoutes {
     /// Whether the status has the condition of that proxy, whose objects may therefore exist.
     pub has_proxy_status: bool,
     /// Further DNS names of the primary.
+    #[serde(skip)]
     pub other_dns: Vec<DnsRoute>,
     /// The last result of `queries.domain`, if a DNS route may depend on it.
     pub queried_domain: Option<String>,
 }
 
 /// Baton's own proxy in front of the primary.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ProxyRoute {
     /// Its settings, with the Secrets that instances supply by default.
     pub(crate) settings: ProxySettings,

@@ -1,13 +1,13 @@
 //! The operator's requests to a waiting Job. Each can be repeated.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::core::model::id::ServerAddr;
+use crate::{controllers::model::desired::Desired, core::model::id::ServerAddr, v1alpha1::MysqlFailover};
 
 /// Raise this with every change. It is a part of a pool's identity, so both sides always have the same version.
-pub(crate) const VERSION: u32 = 4;
+pub(crate) const VERSION: u32 = 5;
 
 pub(crate) const HEARTBEAT: &str = "/heartbeat";
 pub(crate) const FAILOVER: &str = "/failover";
@@ -40,7 +40,8 @@ pub(crate) struct Status {
 /// The announcement of a failover. It gives the Job no right to act; only the executor lease does.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Failover {
-    pub(crate) cluster: String,
+    /// The desired state that is in force, so that the Job reads nothing from the API server.
+    pub(crate) cluster: Arc<Desired>,
     /// Name of the MysqlFailover, which may not exist yet.
     pub(crate) record: String,
     /// The servers that answer the leader.
@@ -51,13 +52,24 @@ pub(crate) struct Failover {
 }
 
 /// The leader's progress in a failover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Stage {
     /// The leader creates the record, and runs the pre-checks.
     Beginning,
     /// The leader waits for the Job to connect to the servers.
     Waiting,
+    /// The Job is to acquire the executor lease directly from the leader. The request fails unless it has done so.
+    Offered(Box<Offer>),
+    /// The leader has stored the record without an executor.
     Delegated,
+}
+
+/// A record as the leader would store it to delegate it, with the resource version that the leader last saw.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Offer {
+    pub(crate) record: MysqlFailover,
+    /// The end of the leader's Lease on the Job's clock. Later, another leader may have started a further epoch.
+    pub(crate) accept_by_ms: u64,
 }
 
 /// The state of a Job's connections to one server. The response to a [`Failover`] has those that are not `Open`.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use tokio::{
     sync::{Notify, mpsc, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
         id::ServerAddr,
         observation::{FailureKind, ProbeResult},
     },
+    v1alpha1::MysqlFailover,
 };
 
 /// Number of connections that a Job may still have to open after its first probe of a server.
@@ -20,8 +21,12 @@ const FURTHER_CONNECTIONS: usize = 2;
 
 #[derive(Debug, Default)]
 pub(in crate::jobs) struct Handoff {
-    /// Notified when the leader has delegated the record. `None` if the Job must find that out by itself.
+    /// Notified when the leader has offered or delegated the record. `None` if the Job must find that out by itself.
     pub(in crate::jobs) delegated: Option<Notify>,
+    /// The offered record, and the time until which it may be accepted.
+    offer: watch::Sender<Option<(MysqlFailover, Instant)>>,
+    /// Whether the last attempt to acquire the executor lease has succeeded.
+    pub(super) acquired: watch::Sender<Option<bool>>,
     connections: watch::Sender<Connections>,
 }
 
@@ -29,7 +34,24 @@ impl Handoff {
     /// Creates the state of a waiting Job that is told to connect to `servers`.
     pub(in crate::jobs) fn announced(servers: &[ServerAddr]) -> Self {
         let missing = |server: &ServerAddr| (server.clone(), unanswered());
-        Self { delegated: Some(Notify::new()), connections: watch::Sender::new(servers.iter().map(missing).collect()) }
+        Self {
+            delegated: Some(Notify::new()),
+            connections: watch::Sender::new(servers.iter().map(missing).collect()),
+            ..Self::default()
+        }
+    }
+
+    /// Offers `record` until `until`, and waits up to `limit` for the result.
+    pub(in crate::jobs) async fn offer(&self, record: MysqlFailover, until: Instant, limit: Duration) -> bool {
+        self.offer.send_replace(Some((record, until)));
+        self.delegated.iter().for_each(Notify::notify_one);
+        drop(timeout(limit, self.acquired.subscribe().wait_for(Option::is_some)).await);
+        *self.acquired.borrow() == Some(true)
+    }
+
+    /// Takes the offered record, unless the offer has expired.
+    pub(super) fn take_offer(&self) -> Option<MysqlFailover> {
+        self.offer.send_replace(None).filter(|(_, until)| Instant::now() < *until).map(|(record, _)| record)
     }
 
     pub(super) fn servers(&self) -> Vec<ServerAddr> {
@@ -106,6 +128,21 @@ mod tests {
             probes.send((addr("r1"), Err(late))).await.unwrap();
             assert!(relayed.recv().await.is_some());
             assert_eq!(handoff.reaches_a_server(Duration::ZERO).await, is_open);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn offer_can_be_taken_once_and_only_while_the_leader_has_its_lease() {
+        let record =
+            serde_json::json!({ "metadata": {}, "spec": { "clusterName": "shop", "cause": { "analysis": "Forced" } } });
+        for (waited_s, is_valid) in [(1, true), (2, false)] {
+            let (handoff, until) = (Handoff::announced(&[]), Instant::now() + Duration::from_secs(2));
+            assert!(
+                !handoff
+                    .offer(serde_json::from_value(record.clone()).unwrap(), until, Duration::from_secs(waited_s))
+                    .await
+            );
+            assert_eq!([(); 2].map(|()| handoff.take_offer().is_some()), [is_valid, false]);
         }
     }
 

@@ -8,12 +8,19 @@ use std::{
 
 use axum::{Json, Router, http::StatusCode, routing::post};
 use kube::Client;
-use tokio::time::{Instant, timeout};
+use tokio::{
+    sync::Notify,
+    time::{Instant, timeout},
+};
 
 use super::{Lifecycle, lock};
 use crate::{
-    controllers::waiting::protocol::{FAILOVER, Failover, LONG_POLL, Stage},
-    jobs::failover::{JobOutcome, Settings, handoff::Handoff, run_announced},
+    controllers::{
+        model::desired::Desired,
+        waiting::protocol::{Connections, FAILOVER, Failover, LONG_POLL, Stage},
+    },
+    engine::recovery_limiter::RecoveryLimiter,
+    jobs::failover::{self, JobOutcome, Settings, handoff::Handoff},
     k8s::deadline,
 };
 
@@ -21,30 +28,46 @@ use crate::{
 const FAILOVERS_MAX: usize = 64;
 /// Time after which the Job leaves a failover to the operator.
 const DEADLINE: Duration = Duration::from_secs(3600);
+/// Longest delay of the response to an offer. It is within the operator's timeout.
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(800);
 
 struct Failovers {
     lifecycle: Arc<Lifecycle>,
     client: Client,
     settings: Settings,
+    limiter: RecoveryLimiter,
     /// The running failovers, by record.
     running: Mutex<BTreeMap<String, Weak<Handoff>>>,
 }
 
 pub(super) fn router(lifecycle: Arc<Lifecycle>, client: Client, settings: Settings) -> Router {
-    let failovers = Arc::new(Failovers { lifecycle, client, settings, running: Mutex::default() });
+    let (limiter, running) = Default::default();
+    let failovers = Arc::new(Failovers { lifecycle, client, settings, limiter, running });
     let announce = move |Json(failover): Json<Failover>| async move {
-        let limit = if failover.stage == Stage::Waiting { LONG_POLL } else { Duration::ZERO };
-        match failovers.announce(&failover) {
-            Ok(handoff) => Ok(Json(handoff.missing(&failover.servers, limit).await)),
-            Err(reason) => Err((StatusCode::SERVICE_UNAVAILABLE, reason)),
-        }
+        failovers.announce(failover).await.map(Json).map_err(|reason| (StatusCode::SERVICE_UNAVAILABLE, reason))
     };
     Router::new().route(FAILOVER, post(announce))
 }
 
 impl Failovers {
-    fn announce(self: &Arc<Self>, failover: &Failover) -> Result<Arc<Handoff>, &'static str> {
+    async fn announce(self: &Arc<Self>, failover: Failover) -> Result<Connections, &'static str> {
         deadline::adopt(failover.allowance_ms);
+        let handoff = self.find_or_start(&failover)?;
+        match failover.stage {
+            Stage::Beginning => {}
+            Stage::Waiting => return Ok(handoff.missing(&failover.servers, LONG_POLL).await),
+            Stage::Offered(offer) => {
+                let until = self.lifecycle.started + Duration::from_millis(offer.accept_by_ms);
+                if !handoff.offer(offer.record, until, deadline::extended(ACCEPT_TIMEOUT)).await {
+                    return Err("the Job has not acquired the executor lease");
+                }
+            }
+            Stage::Delegated => handoff.delegated.iter().for_each(Notify::notify_one),
+        }
+        Ok(Connections::new())
+    }
+
+    fn find_or_start(self: &Arc<Self>, failover: &Failover) -> Result<Arc<Handoff>, &'static str> {
         let mut running = lock(&self.running);
         running.retain(|_, handoff| handoff.strong_count() > 0);
         let handoff = match running.get(&failover.record).and_then(Weak::upgrade) {
@@ -54,22 +77,24 @@ impl Failovers {
             None => {
                 let handoff = Arc::new(Handoff::announced(&failover.servers));
                 running.insert(failover.record.clone(), Arc::downgrade(&handoff));
-                let execution =
-                    Arc::clone(self).execute(failover.cluster.clone(), failover.record.clone(), Arc::clone(&handoff));
+                let execution = Arc::clone(self).execute(
+                    Arc::clone(&failover.cluster),
+                    failover.record.clone(),
+                    Arc::clone(&handoff),
+                );
                 self.lifecycle.work.spawn(execution);
                 handoff
             }
         };
         drop(running);
-        if let (Stage::Delegated, Some(delegated)) = (failover.stage, &handoff.delegated) {
-            delegated.notify_one();
-        }
         Ok(handoff)
     }
 
-    async fn execute(self: Arc<Self>, cluster: String, recovery: String, handoff: Arc<Handoff>) {
+    async fn execute(self: Arc<Self>, cluster: Arc<Desired>, recovery: String, handoff: Arc<Handoff>) {
         let settings = Settings { record: recovery.clone(), ..self.settings.clone() };
-        match timeout(DEADLINE, Box::pin(run_announced(&self.client, settings, &cluster, &handoff))).await {
+        match timeout(DEADLINE, Box::pin(failover::execute(&self.client, settings, &cluster, &handoff, &self.limiter)))
+            .await
+        {
             Ok(Ok(JobOutcome::Executed(_))) => *lock(&self.lifecycle.failover_ended_at) = Some(Instant::now()),
             Ok(Ok(JobOutcome::Idle(reason))) => tracing::info!(recovery, reason, "this Job has no failover to execute"),
             Ok(Err(error)) => tracing::warn!(recovery, %error, "failed to execute the failover"),

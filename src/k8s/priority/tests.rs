@@ -380,7 +380,7 @@ async fn forty_clusters_that_lose_their_primaries_at_once_are_recovered_in_order
             number,
             start,
             servers: Mutex::new(servers()),
-            records: Records::new(&client, key.clone()).with_finalizers(turns.clone()),
+            records: Records::new(&client, key.clone()).of_operator(watch::Sender::default().subscribe()),
             routing: Routing::new(&client, key, &format!("u{number}"), config),
             turns: turns.clone(),
             seen: Arc::clone(&seen),

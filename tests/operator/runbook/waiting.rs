@@ -57,7 +57,8 @@ async fn failover_succeeds_if_waiting_jobs_are_lost_with_the_primary() {
         site.ready_jobs(6).await.iter().filter(|job| job.ends_with("-1")).for_each(|job| site.signal(job, signal));
         topology.servers[0].crash().unwrap();
         let record = site.finished("shop-epoch-1").await;
-        assert_eq!(record["phase"], "Succeeded", "{record:#}");
+        assert_eq!((&record["phase"], &record["job"]["message"]), (&json!("Succeeded"), &Value::Null), "{record:#}");
+        assert!(record["job"]["name"].as_str().unwrap().ends_with("-2"), "{record:#}");
         assert_eq!((site.received("/end").len(), site.own_jobs().await), (1, vec![]), "{record:#}");
         site.ready_jobs(9).await;
     }

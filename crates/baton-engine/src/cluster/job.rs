@@ -184,8 +184,6 @@ impl<W: ClusterPorts> Cluster<W> {
     /// Notes that the recovery was handed to its Job. Until a read shows the MysqlFailover record's new version, the
     /// leader waits `MISSING_RECORD_MS` before taking it back.
     pub(super) fn delegated_to_job(&mut self, record: &Recovery) {
-        let name = record.job.as_ref().map(|job| job.name.clone()).unwrap_or_default();
-        tracing::info!(recovery = record.record, job = name, "delegated the recovery to a Job");
         self.history.unfinished = Some(record.record.clone());
         self.history.hold =
             Some(JobReservation { version: String::new(), patience_ms: MISSING_RECORD_MS, reason: String::new() });

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Cluster, limiter::PermitState, replace};
+use super::{Cluster, replace};
 use crate::{
     cluster_state::{ClusterState, StateRequest},
     facts::History,
@@ -28,7 +28,7 @@ impl<W: ClusterPorts> Cluster<W> {
             (schedule.canary, schedule.prepared, schedule.reigned) = (None, None, None);
         }
         // The fastest probes only serve a decision. They would take CPU time from the recoveries that are running.
-        let waits = !leads || self.history.hold.is_some() || matches!(self.recovery.permit, PermitState::Waiting);
+        let waits = !leads || self.history.hold.is_some() || self.recovery.permit.is_waiting();
         if waits && !self.recovery.is_running() {
             schedule.hurry_ms = schedule.hurry_ms.and(Some(self.desired.policy.detection.primary_interval_ms));
         }

@@ -84,7 +84,7 @@ impl StatusReporter {
         let (status, receiver) = watch::channel(None);
         let leadership = shared.clone();
         let writer = StatusWriter::new(&shared.low_priority_client, &key)
-            .with_permits(shared.status_writes.clone())
+            .with_limits(shared.status_writes.clone(), shared.limiter.clone())
             .run(receiver, move || leadership.leads());
         Self {
             collector: GarbageCollector::new(shared.client.clone(), key.clone()),
@@ -136,7 +136,9 @@ impl StatusReporter {
             let has_pods = engine.is_some_and(|engine| engine.desired.borrow().policy.has_pods());
             // Delete old MysqlFailover records only after every MysqlSwitchover shows its outcome. An unfinished
             // switchover whose record is gone would be started again.
-            if self.sync_switchovers(resources, view.as_ref().filter(|_| !has_pods)).await {
+            if self.sync_switchovers(resources, view.as_ref().filter(|_| !has_pods)).await
+                && !self.shared.limiter.is_burst()
+            {
                 self.collector.collect(resources).await;
             }
             let refusal = resources.refusal.as_ref().filter(|_| engine.is_none()).map(|refusal| &refusal.problem);

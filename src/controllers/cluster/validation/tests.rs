@@ -293,3 +293,19 @@ async fn server_that_had_tls_before_a_restart_needs_it() {
     connect.learned.restore(&cluster);
     assert!(!tls.is_required(&addr("db-1:3306")));
 }
+
+#[tokio::test]
+async fn waiting_job_receives_all_that_a_failover_uses() {
+    let example = include_str!("../../../../tests/api/accepted/everything.yaml");
+    let example: Vec<Value> = serde_saphyr::from_multiple(example).unwrap();
+    let mut spec = example.into_iter().find(|it| it["kind"] == "MysqlCluster").unwrap()["spec"].take();
+    spec.as_object_mut().unwrap().remove("tls");
+    let sent = desired(spec).await.unwrap();
+    sent.connect.learned.had_tls.lock().insert("db-1:3306".parse().unwrap());
+    let received: Desired = serde_json::from_str(&serde_json::to_string(&sent).unwrap()).unwrap();
+    let used = |it: Desired| {
+        let had_tls = it.connect.learned.had_tls.lock().clone();
+        (it.key, it.uid, it.policy, it.connect, had_tls, it.routing, it.routes.options, it.routes.proxy, it.known)
+    };
+    assert_eq!(used(received), used(sent));
+}

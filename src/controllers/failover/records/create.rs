@@ -24,7 +24,7 @@ impl Records {
         recovery: &Recovery,
     ) -> Result<MysqlFailover, JournalError> {
         let mut wanted = new_record(&self.key, cluster, name, recovery);
-        wanted.metadata.finalizers = self.limiter.as_ref().map(|_| vec![FINALIZER_RECOVERY.to_owned()]);
+        wanted.metadata.finalizers = self.watched.as_ref().map(|_| vec![FINALIZER_RECOVERY.to_owned()]);
         let create = self.records.create(&POST, &wanted);
         match within(self.budget, "create the MysqlFailover", create).await {
             Ok(created) => Ok(created),

@@ -6,6 +6,8 @@
 //! leader's wait, which counts from the last change that the leader saw. The leader then takes over only the exact
 //! version that did not change. So two executors never act at the same time.
 
+use std::sync::Arc;
+
 use baton_client::records::{
     history::hold,
     translate::{read_phase, recovery_of},
@@ -14,11 +16,11 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
 
-use super::{Records, WriteAccess, executed_by, superseded, unavailable, update_error};
+use super::{Records, Swap, WriteAccess, executed_by, record_swap, superseded, unavailable, update_error};
 use crate::{
     core::failover::recovery::{JobReservation, Recovery},
     engine::ports::JournalError,
-    k8s::{deadline::within, status::update},
+    k8s::{deadline::within, status::update_from},
     v1alpha1::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
 };
 
@@ -77,6 +79,11 @@ fn longest_s(before: &MysqlFailoverStatus, lease_s: u32) -> u32 {
     before.claim.as_ref().map_or(lease_s, |claim| claim.duration_seconds.max(lease_s))
 }
 
+fn parse(record: &MysqlFailover) -> Result<Recovery, JournalError> {
+    recovery_of(record)
+        .map_err(|error| JournalError::Unavailable(format!("MysqlFailover {}: {error}", record.name_any())))
+}
+
 impl Records {
     /// Configures the store for a Job, whose executor lease lasts `lease_s` seconds from each renewal.
     pub fn of_job(mut self, lease_s: u32) -> Self {
@@ -84,9 +91,24 @@ impl Records {
         self
     }
 
-    /// Takes over the version of the record that `other` has just written, which saves the next write a read.
-    pub(crate) async fn continue_from(&self, other: Self) {
-        *self.newest.lock().await = other.newest.into_inner();
+    /// Shares the last known version of the record with `other`, which saves each write a read.
+    pub(crate) fn beside(self, other: &Self) -> Self {
+        Self { newest: Arc::clone(&other.newest), ..self }
+    }
+
+    /// Returns the record as [`Self::delegate_to_job`] would write it, or `None` if it is already delegated.
+    pub(crate) async fn offer(&self, recovery: &Recovery) -> Result<Option<MysqlFailover>, JournalError> {
+        let record = self.cached_or_read(&recovery.record).await?;
+        let Swap::Write(status) = record_swap(&record, recovery, WriteAccess::Delegate, None)? else { return Ok(None) };
+        Ok(Some(MysqlFailover { status: Some(self.pods.added_to(status)), ..record }))
+    }
+
+    /// Acquires the executor lease on an offered record, in the one write that also delegates it. Fails if the record has
+    /// changed since the offer, as it has after any takeover.
+    pub(crate) async fn accept(&self, offered: MysqlFailover, executor: &str) -> Result<Recovery, JournalError> {
+        let recovery = Recovery { executor: executor.to_owned(), ..parse(&offered)? };
+        Box::pin(self.write(offered, &recovery, WriteAccess::TakeOverVersion(None))).await?;
+        Ok(recovery)
     }
 
     /// Makes `executor` the executor of the unfinished record `name`, and returns the stored recovery.
@@ -119,10 +141,7 @@ impl Records {
             self.renew(name, executor).await?;
             record = self.record(name).await?;
         }
-        let read = |record: &MysqlFailover| {
-            recovery_of(record).map_err(|error| JournalError::Unavailable(format!("MysqlFailover {name}: {error}")))
-        };
-        let mut recovery = read(&record)?;
+        let mut recovery = parse(&record)?;
         if recovery.phase.finished() {
             return Ok(recovery);
         }
@@ -198,7 +217,7 @@ impl Records {
             status.claim = Some(ClaimStatus { duration_seconds, renew_time: MicroTime(Timestamp::now()) });
             Ok(Some(status))
         };
-        let updated = update(&self.records, name, self.budget, change).await;
+        let updated = Box::pin(update_from(&self.records, self.cached_or_read(name).await?, self.budget, change)).await;
         *self.newest.lock().await = Some(updated.map_err(|error| update_error("MysqlFailover", name, error))?.object);
         Ok(())
     }

@@ -14,6 +14,7 @@ use crate::{
         },
     },
     engine::ports::JournalError,
+    k8s::stored_cluster::StoredCluster,
     v1alpha1::{
         MysqlClusterStatus,
         mysql_cluster::{
@@ -31,7 +32,7 @@ impl Records {
     /// [`JournalError::Lost`] if the stored value is neither `from` nor `to`, or if a recovery has begun since.
     /// [`JournalError::Unavailable`] if it is unknown whether the write took effect.
     pub async fn members(&self, from: Option<&Membership>, to: Option<&Membership>) -> Result<(), JournalError> {
-        self.update_status("persist the semi-sync replicas in status.semiSync", |_, status| {
+        let change = |_: &StoredCluster, status: &mut MysqlClusterStatus| {
             let found = status.semi_sync.as_ref().and_then(membership);
             if found.as_ref() == to {
                 return Ok(false);
@@ -47,8 +48,11 @@ impl Records {
             status.epoch = wanted.and_then(|wanted| i64::try_from(wanted.0).ok()).or(status.epoch);
             status.semi_sync = to.map(to_status);
             Ok(true)
-        })
-        .await
+        };
+        let is_due =
+            |cluster: &StoredCluster| change(cluster, &mut cluster.status.clone().unwrap_or_default()) == Ok(true);
+        let cluster = self.watched_or_read(is_due).await?;
+        self.update_status_of(&cluster, "persist the semi-sync replicas in status.semiSync", change).await
     }
 }
 

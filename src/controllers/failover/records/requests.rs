@@ -27,8 +27,7 @@ impl Records {
         let (cluster, record) = tokio::join!(self.cluster(), self.record(&recovery.record));
         let cluster = cluster?;
         epoch_swap(&cluster, &recovery.record, recovery)?;
-        let (protected, record) = Box::pin(self.protect_during(&cluster, self.protect_request(record?))).await;
-        let cluster = protected.unwrap_or(cluster);
+        let record = Box::pin(self.protect_request(record?)).await;
         Box::pin(self.write(record, recovery, WriteAccess::Begin)).await?;
         let won = Box::pin(self.raise_epoch(cluster, &recovery.record, recovery)).await;
         if let Err(JournalError::Lost(reason)) = &won {

@@ -1,10 +1,10 @@
 //! Tests of the record store against the fake API server: races for an epoch, ambiguous responses and retention.
 
 mod executor;
-mod finalizer;
 mod first_start;
 mod members;
 mod names;
+mod operator;
 mod rebuilds;
 mod relocations;
 mod requests;

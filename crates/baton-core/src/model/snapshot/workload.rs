@@ -26,7 +26,7 @@ const GIVE_UP_MS: u64 = 3_600_000;
 const RECORDED_EVENTS_MAX: usize = 500;
 
 /// The part of a [`Workload`] that is persisted in the cluster's status.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recorded {
     /// The epoch in which these channels and events were last seen on a writable primary.
     pub epoch: Epoch,

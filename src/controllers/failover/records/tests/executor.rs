@@ -190,3 +190,45 @@ async fn record_of_another_cluster_is_not_taken_over() {
     assert!(lost(other.claim("shop-7", "b", None).await));
     assert_eq!(recovery_of(&stored(&server).await).unwrap().executor, "a");
 }
+
+/// The clock is simulated, so the elapsed time counts sequential calls.
+#[tokio::test(start_paused = true)]
+async fn job_has_stored_its_choice_after_five_requests_in_four_round_trips() {
+    let (server, started) = (server(), tokio::time::Instant::now());
+    server.set_faults(|_| Some(Fault::Delay(50)));
+    let (leader, job) = (super::operator::of_operator(&server), job(&server));
+    leader.begin(&with_job()).await.unwrap();
+    let accepted = job.accept(leader.offer(&with_job()).await.unwrap().unwrap(), "job").await.unwrap();
+    job.save(&Recovery { phase: Phase::Promoting, ..accepted }).await.unwrap();
+    assert_eq!((started.elapsed().as_millis() / 50, server.calls().len()), (4, 5));
+    job.renew("shop-7", "job").await.unwrap();
+    assert_eq!(server.calls().len(), 6, "a renewal needs no read");
+}
+
+#[tokio::test]
+async fn accepted_offer_excludes_the_leader_and_other_jobs() {
+    let server = server();
+    let (leader, other) = (records(&server), job(&server));
+    leader.begin(&with_job()).await.unwrap();
+    let offer = leader.offer(&with_job()).await.unwrap().unwrap();
+    job(&server).accept(offer.clone(), "job").await.unwrap();
+    assert!(lost(other.accept(offer, "other").await) && lost(leader.save(&with_job()).await));
+    assert_eq!(leader.offer(&with_job()).await, Ok(None));
+    // The leader falls back to this if the Job's response is lost.
+    leader.delegate_to_job(&with_job()).await.unwrap();
+    assert_eq!(stored(&server).await.status.unwrap().executor.as_deref(), Some("job"));
+    assert_eq!(hold(&server).await.unwrap().patience_ms, 3000);
+}
+
+#[tokio::test]
+async fn offer_is_void_once_a_leader_has_resumed_the_recovery() {
+    for next in ["a", "b"] {
+        let server = server();
+        let leader = records(&server);
+        leader.begin(&with_job()).await.unwrap();
+        let offer = leader.offer(&with_job()).await.unwrap().unwrap();
+        records(&server).claim("shop-7", next, None).await.unwrap();
+        assert!(lost(job(&server).accept(offer, "job").await));
+        assert_eq!(stored(&server).await.status.unwrap().executor.as_deref(), Some(next));
+    }
+}
