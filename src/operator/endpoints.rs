@@ -1,16 +1,16 @@
 //! HTTP endpoints for liveness, readiness and metrics, and a separate one for the log level. The handlers read copies
 //! of the state and never wait.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Router,
-    extract::{DefaultBodyLimit, State},
+    extract::{DefaultBodyLimit, FromRequest, Request, State},
     http::StatusCode,
     middleware,
     routing::get,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, time::timeout};
 
 use crate::{
     http::{
@@ -22,6 +22,9 @@ use crate::{
         metrics::Metrics,
     },
 };
+
+/// Longest wait for the body of a request.
+const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// State that the endpoints read or change.
 #[derive(Clone)]
@@ -68,7 +71,12 @@ async fn level(State(endpoints): State<Endpoints>) -> (StatusCode, String) {
     }
 }
 
-async fn set_level(State(endpoints): State<Endpoints>, text: String) -> (StatusCode, String) {
+async fn set_level(State(endpoints): State<Endpoints>, request: Request) -> (StatusCode, String) {
+    let text = match timeout(BODY_TIMEOUT, String::from_request(request, &())).await {
+        Ok(Ok(text)) => text,
+        Ok(Err(rejection)) => return (rejection.status(), format!("{}\n", rejection.body_text())),
+        Err(_) => return (StatusCode::REQUEST_TIMEOUT, "the body of the request did not arrive in time\n".to_owned()),
+    };
     let level = match text.parse::<Level>() {
         Ok(level) => level,
         Err(error) => return (StatusCode::BAD_REQUEST, format!("{error}\n")),
@@ -114,6 +122,15 @@ mod tests {
         let (own, _) = debug.split_once("fallback_router").unwrap();
         let named: BTreeSet<_> = own.split('"').skip(1).step_by(2).collect();
         named.into_iter().map(str::to_owned).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn log_level_whose_body_never_arrives_is_refused() {
+        let (_subscriber, level) = subscriber(&"info".parse().unwrap(), Format::Json, io::sink);
+        let (metrics, ready) = (Arc::new(Metrics::new("1.2.3").unwrap()), watch::channel(true).1);
+        let endpoints = Endpoints { metrics, ready, level, backend: api_backend(&with_shop()).await };
+        let body = axum::body::Body::from_stream(futures::stream::pending::<io::Result<String>>());
+        assert_eq!(set_level(State(endpoints), Request::new(body)).await.0, StatusCode::REQUEST_TIMEOUT);
     }
 
     /// These ports have no authentication, so any client that reaches them can use a new route. A route must be

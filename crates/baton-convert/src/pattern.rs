@@ -4,6 +4,7 @@
 //! Baton keeps host names in lower case.
 
 use regex::bytes::{Regex, RegexBuilder, RegexSet, RegexSetBuilder};
+use regex_syntax::ParserBuilder;
 
 /// Maximum length of a pattern, in bytes.
 pub(super) const PATTERN_LEN_MAX: usize = 16_384;
@@ -17,6 +18,13 @@ pub(super) fn compile(pattern: &str, ignore_case: bool) -> Result<Regex, regex::
         RegexBuilder::new(pattern).case_insensitive(ignore_case).unicode(unicode).size_limit(SIZE_MAX).build()
     };
     build(false).or_else(|_| build(true))
+}
+
+/// Checks the syntax of a pattern.
+pub(super) fn is_valid(pattern: &str) -> bool {
+    [false, true]
+        .into_iter()
+        .any(|unicode| ParserBuilder::new().unicode(unicode).utf8(false).build().parse(pattern).is_ok())
 }
 
 /// Compiles a list of patterns so that one pass over a name tries them all.

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use super::{
-    pattern::{PATTERN_LEN_MAX, compile},
+    pattern::{PATTERN_LEN_MAX, compile, is_valid},
     shortened,
 };
 
@@ -68,7 +68,7 @@ impl Kind {
     pub fn problem(self, value: &Value) -> Option<String> {
         let texts = || value.as_array().map(|items| items.iter().map(Value::as_str).collect::<Option<Vec<_>>>());
         let wrong = |wanted: &str| Some(format!("is not {wanted}"));
-        let bad = |texts: &[&str]| texts.iter().find_map(|text| bad_pattern(text));
+        let bad = |texts: &[&str]| texts.iter().find_map(|text| bad_entry(text));
         let entries = value.as_array().map(Vec::len).or_else(|| value.as_object().map(serde_json::Map::len));
         match self {
             _ if entries > Some(ENTRIES_MAX) => Some(format!("has more entries than the limit of {ENTRIES_MAX}")),
@@ -85,7 +85,7 @@ impl Kind {
                 Some(_) => None,
             },
             Self::Aliases => match value.as_object() {
-                Some(map) if map.values().all(Value::is_string) => map.keys().find_map(|key| bad_pattern(key)),
+                Some(map) if map.values().all(Value::is_string) => map.keys().find_map(|key| bad_entry(key)),
                 _ => wrong("an object with string values"),
             },
             _ => None,
@@ -99,6 +99,11 @@ fn pattern(filter: &str) -> Option<&str> {
         Some(pattern) => Some(pattern),
         None => Some(filter).filter(|filter| *filter != "*" && !filter.starts_with("alias=")),
     }
+}
+
+/// Checks one pattern of a list without compiling it. A list is compiled as a whole, under one limit.
+fn bad_entry(text: &str) -> Option<String> {
+    if text.len() <= PATTERN_LEN_MAX && is_valid(text) { None } else { bad_pattern(text) }
 }
 
 fn bad_pattern(text: &str) -> Option<String> {

@@ -4,7 +4,7 @@
 use baton_api::v1alpha1::{
     LABEL_CLUSTER, MysqlCluster, MysqlFailover, MysqlRegistration, mysql_cluster::instances::names::LABEL_INSTANCE,
 };
-use baton_client::render::pods::PodNames;
+use baton_client::{deadline::CallError, render::pods::PodNames};
 use baton_core::report::printable;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
@@ -65,7 +65,12 @@ impl Access {
     }
 
     pub(super) async fn all_stored<K: Kind>(&self) -> Result<Vec<DynamicObject>, PluginError> {
-        list(self.untyped::<K>()).await
+        Ok(list(self.untyped::<K>(), ListParams::default()).await?)
+    }
+
+    /// Lists the objects whose `spec.clusterName` is `cluster`.
+    pub(super) async fn stored_of<K: Kind>(&self, cluster: &str) -> Result<Vec<DynamicObject>, PluginError> {
+        list_of(self.untyped::<K>(), cluster).await
     }
 
     /// Lists the clusters of all namespaces.
@@ -141,8 +146,7 @@ impl Reader<'_> {
 
     /// Lists the objects whose `spec.clusterName` is `cluster`.
     pub(super) async fn of_cluster<K: Kind>(self, cluster: &str) -> Result<Vec<K>, PluginError> {
-        let all = self.access.all_stored::<K>().await?;
-        all.iter().filter(|it| it.data["spec"]["clusterName"] == cluster).map(|it| self.parse(it)).collect()
+        self.access.stored_of::<K>(cluster).await?.iter().map(|it| self.parse(it)).collect()
     }
 
     /// Escapes the strings in the resource `read` for the terminal, unless this reader returns them as stored.
@@ -170,8 +174,21 @@ async fn find(api: Api<DynamicObject>, name: &str) -> Result<Option<DynamicObjec
     Ok(api_call("read the resource", api.get_opt(name)).await?)
 }
 
-async fn list(api: Api<DynamicObject>) -> Result<Vec<DynamicObject>, PluginError> {
-    Ok(api_call("list the resources", api.list(&ListParams::default())).await?.items)
+async fn list(api: Api<DynamicObject>, params: ListParams) -> Result<Vec<DynamicObject>, CallError> {
+    Ok(api_call("list the resources", api.list(&params)).await?.items)
+}
+
+async fn list_of(api: Api<DynamicObject>, cluster: &str) -> Result<Vec<DynamicObject>, PluginError> {
+    let mut found = match list(api.clone(), ListParams::default().fields(&format!("spec.clusterName={cluster}"))).await
+    {
+        // Kubernetes 1.30 cannot select custom resources by a field.
+        Err(CallError::Api { error: kube::Error::Api(status), .. }) if status.code == 400 => {
+            list(api, ListParams::default()).await?
+        }
+        found => found?,
+    };
+    found.retain(|it| it.data["spec"]["clusterName"] == cluster);
+    Ok(found)
 }
 
 fn escaped(value: &Value) -> Value {

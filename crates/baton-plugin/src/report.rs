@@ -16,7 +16,7 @@ use baton_core::report::printable;
 use flate2::{Compression, write::GzEncoder};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::events::v1::Event;
-use kube::ResourceExt;
+use kube::{ResourceExt, core::DynamicObject};
 use serde_json::Value;
 
 use super::{
@@ -81,18 +81,21 @@ type Found = (String, Value);
 
 /// Lists the objects of a kind as they are stored, so that the bundle also has those that cannot be parsed.
 async fn list<K: Kind>(access: &Access) -> Result<Vec<Found>, PluginError> {
+    Ok(files::<K>(&access.all_stored::<K>().await?))
+}
+
+fn files<K: Kind>(stored: &[DynamicObject]) -> Vec<Found> {
     let folder = K::plural(&()).replacen("mysql", "", 1);
-    let stored = access.all_stored::<K>().await?;
-    Ok(stored.iter().map(|it| (format!("{folder}/{}.yaml", it.name_any()), output::value(it))).collect())
+    stored.iter().map(|it| (format!("{folder}/{}.yaml", it.name_any()), output::value(it))).collect()
 }
 
 async fn gather(session: &Session, args: &ReportArgs) -> Result<(Vec<Found>, Vec<File>), PluginError> {
     let (access, name) = (&session.access, &args.cluster);
     let cluster = access.stored::<MysqlCluster>(name).await?;
     let mut resources = vec![(format!("clusters/{name}.yaml"), output::value(&cluster))];
-    resources.extend(list::<MysqlFailover>(access).await?);
-    resources.extend(list::<MysqlSwitchover>(access).await?);
-    resources.extend(list::<MysqlOperation>(access).await?);
+    resources.extend(files::<MysqlFailover>(&access.stored_of::<MysqlFailover>(name).await?));
+    resources.extend(files::<MysqlSwitchover>(&access.stored_of::<MysqlSwitchover>(name).await?));
+    resources.extend(files::<MysqlOperation>(&access.stored_of::<MysqlOperation>(name).await?));
     // The bundle is still useful if these kinds are not installed, or the user may not list them.
     resources.extend(list::<MysqlRegistration>(access).await.unwrap_or_default());
     resources.extend(list::<MysqlUser>(access).await.unwrap_or_default());

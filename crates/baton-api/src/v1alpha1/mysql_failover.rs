@@ -30,6 +30,7 @@ pub const SWITCHOVER: &str = "Switchover";
     derive = "PartialEq",
     doc = "The record of one failover of a MysqlCluster. Baton creates it for an automatic failover, and a user creates it to force one. Baton also creates one for each recovery of an intermediate primary, which users cannot request.",
     status = "MysqlFailoverStatus",
+    selectable = ".spec.clusterName",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterName"),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
     printcolumn(name = "Cause", type_ = "string", json_path = ".spec.cause.analysis"),

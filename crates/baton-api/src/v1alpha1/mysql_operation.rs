@@ -22,6 +22,7 @@ use super::{Expected, common::Duration, mysql_failover::status::StepStatus};
     derive = "PartialEq",
     doc = "A one-time replication operation on a server of a MysqlCluster, such as moving a replica or stopping, starting or repairing replication.",
     status = "MysqlOperationStatus",
+    selectable = ".spec.clusterName",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterName"),
     printcolumn(name = "Action", type_ = "string", json_path = ".spec.action"),
     printcolumn(name = "Server", type_ = "string", json_path = ".spec.server"),

@@ -24,6 +24,7 @@ pub const MAX_WRITE_BLOCK: Duration = Duration::from_ms(3000);
     derive = "PartialEq",
     doc = "A planned change of the primary of a MysqlCluster. Baton checks preconditions before it changes any server, and rolls back if the switchover fails before the new primary's first write.",
     status = "MysqlSwitchoverStatus",
+    selectable = ".spec.clusterName",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterName"),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
     printcolumn(name = "From", type_ = "string", json_path = ".status.from"),

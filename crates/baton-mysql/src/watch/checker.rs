@@ -38,7 +38,8 @@ const QUERY_MS: u64 = 500;
 const QUERY_BACKOFF: Duration = Duration::from_secs(60);
 /// Interval between test connections.
 const TEST_CONNECT_INTERVAL: Duration = Duration::from_secs(10);
-/// Interval between test connections after one has failed.
+/// Interval between test connections after the server has refused one. One that was late is not repeated early, because
+/// the operator may be short of CPU time.
 const TEST_CONNECT_RETRY: Duration = Duration::from_secs(1);
 /// Number of consecutive failed test connections before the failure is reported. A single one may be transient.
 const REFUSALS_MIN: u32 = 2;
@@ -75,7 +76,7 @@ impl Checker {
     /// on. The first round starts as soon as the probe task connects, even during urgent probing, because query results
     /// decide which servers may be promoted. For the same reason, an unknown lag is always queried.
     pub(super) async fn run(mut self) {
-        let (mut tested_at, mut refusals) = (None::<Instant>, 0_u32);
+        let (mut tested_at, mut refusals, mut was_late) = (None::<Instant>, 0_u32, false);
         let (mut started, mut queried_at) = (false, None::<Instant>);
         let (mut user_queries, mut uninstrument_at) = (UserQueries::default(), Instant::now());
         let due = |at: Option<Instant>, every: Duration| at.is_none_or(|at| at.elapsed() >= every);
@@ -101,10 +102,15 @@ impl Checker {
                 }
                 continue;
             }
-            let every = if refusals == 0 { options.check_interval(TEST_CONNECT_INTERVAL) } else { TEST_CONNECT_RETRY };
+            let every = if refusals == 0 || was_late {
+                options.check_interval(TEST_CONNECT_INTERVAL)
+            } else {
+                TEST_CONNECT_RETRY
+            };
             if started && due(tested_at, every) {
                 tested_at = Some(Instant::now());
                 refusals = Box::pin(self.test_new_connection(&options, refusals, &mut uninstrument_at)).await;
+                was_late = due(tested_at, Duration::from_millis(options.connect_ms));
             }
             started = true;
             if options.queries == Queries::default() {
