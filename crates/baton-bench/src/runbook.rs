@@ -37,10 +37,9 @@ use super::{
 
 const ONE: &str = "runbook";
 const MANY: &str = "runbook-20";
+const MORE: &str = "runbook-40";
 const CUT: &str = "runbook-cut";
-pub(crate) const CASES: [&str; 4] = [ONE, MANY, CUT, overload::NAME];
-/// Number of clusters whose primaries die together.
-const CLUSTERS: usize = 20;
+pub(crate) const CASES: [&str; 5] = [ONE, MANY, MORE, CUT, overload::NAME];
 /// Time in which the operator opens its spare sessions, and new pods become idle.
 const SETTLE: Duration = Duration::from_secs(6);
 
@@ -97,7 +96,9 @@ pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table:
     let cases = [
         (ONE, Case { label: "In pods: primary killed, no hooks", clusters: 1, hooks: Hooks::None }),
         (ONE, Case { label: "In pods: primary killed, runbook", clusters: 1, hooks: Hooks::Runbook }),
-        (MANY, Case { label: "In pods: 20 primaries killed, runbook", clusters: CLUSTERS, hooks: Hooks::Runbook }),
+        (MANY, Case { label: "In pods: 20 primaries killed, runbook", clusters: 20, hooks: Hooks::Runbook }),
+        (MANY, Case { label: "In pods: 20 primaries killed, no hooks", clusters: 20, hooks: Hooks::None }),
+        (MORE, Case { label: "In pods: 40 primaries killed, runbook", clusters: 40, hooks: Hooks::Runbook }),
     ];
     for (_, case) in (0..settings.runs).flat_map(|_| &cases).filter(|(name, _)| settings.includes(name)) {
         Box::pin(case.by_baton(kubernetes, &platform, &mut samples)).await?;

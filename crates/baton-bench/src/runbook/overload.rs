@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::{net::TcpListener, time::sleep};
 
 use super::{
-    CLUSTERS, Cluster, SETTLE,
+    Cluster, SETTLE,
     platform::{NODE, Platform},
     pods::{self, Hooks},
 };
@@ -27,6 +27,8 @@ use crate::{
 
 pub(super) const NAME: &str = "runbook-overload";
 const MAX_CONNECTIONS: usize = 60;
+/// Number of failovers.
+const CLUSTERS: usize = 20;
 /// Number of clusters that run at once.
 const BATCH: usize = 4;
 /// Time between two faults. A failover takes longer, so several overlap.
