@@ -19,6 +19,7 @@ use tokio::{
 };
 
 use super::{
+    hooks::per_host::HostCalls,
     model::{InstanceSettings, Known, Problem},
     tasks::SharedTasks,
     waiting::{Pool, PoolState},
@@ -108,6 +109,7 @@ pub(crate) struct Shared {
     pub(crate) shutdown: Shutdown,
     pub(crate) limiter: RecoveryLimiter,
     pub(crate) clusters: watch::Receiver<Known>,
+    pub(crate) host_calls: HostCalls,
     pub(crate) registry: ClusterRegistry,
     pub(crate) traces: Traces,
     pub(crate) owners: Owners,
@@ -198,6 +200,7 @@ impl Shared {
             shutdown: Shutdown::default(),
             limiter: RecoveryLimiter::default(),
             clusters: watch::Sender::default().subscribe(),
+            host_calls: HostCalls::default(),
             registry: ClusterRegistry::default(),
             traces: Traces::default(),
             owners: Owners::default(),

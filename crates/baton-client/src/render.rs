@@ -6,6 +6,7 @@ pub mod cluster;
 pub mod gitops;
 pub mod health;
 pub mod history;
+pub mod hosts;
 pub mod instances;
 pub mod operation;
 pub mod pods;

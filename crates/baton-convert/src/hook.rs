@@ -152,6 +152,7 @@ fn hook(script: Script, text: String, image: &str) -> Hook {
         }),
         pod_template_name: None,
         when_unreachable: None,
+        once_per_host: None,
         prestart: script.aborts.then_some(true),
     }
 }

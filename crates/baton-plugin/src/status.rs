@@ -11,6 +11,7 @@ use baton_api::v1alpha1::{
 use baton_client::render::{
     cluster::{advice, condition, next_steps, problems, quarantine_reason},
     health::{Finding, Health},
+    hosts,
     instances::{inactive, rollout},
     pods::PodNames,
     record, times,
@@ -73,7 +74,7 @@ pub async fn run(session: &mut Session, args: &StatusArgs) -> Result<CommandOutc
     Ok(outcome)
 }
 
-/// Formats a table with one row per cluster. `pods` has one entry per cluster.
+/// Formats a table with one row per cluster, and a line for each dead host. `pods` has one entry per cluster.
 fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Timestamp) -> String {
     let wide = args.output == Output::Wide;
     let mut heads = vec!["NAME", "PRIMARY", "SERVERS", "READY", "FAILOVER-READY", "EPOCH", "PROBLEMS", "LAST-FAILOVER"];
@@ -122,7 +123,16 @@ fn list(clusters: &[MysqlCluster], pods: &[PodNames], args: &StatusArgs, now: Ti
         }
         row
     };
-    table(&heads, &clusters.iter().zip(pods).map(row).collect::<Vec<_>>())
+    table(&heads, &clusters.iter().zip(pods).map(row).collect::<Vec<_>>()) + &dead_hosts(clusters, args.everywhere)
+}
+
+fn dead_hosts(clusters: &[MysqlCluster], with_namespace: bool) -> String {
+    let name = |it: &MysqlCluster| match it.namespace().filter(|_| with_namespace) {
+        Some(namespace) => format!("{namespace}/{}", it.name_any()),
+        None => it.name_any(),
+    };
+    let dead = hosts::dead(clusters.iter().filter_map(|it| Some((name(it), it.status.as_ref()?))));
+    dead.iter().map(|host| format!("\n{host}\n")).collect::<Vec<_>>().concat()
 }
 
 /// Formats a line with the cluster's name, primary, epoch and domain. For a paused cluster, the pause annotation

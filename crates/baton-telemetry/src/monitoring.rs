@@ -15,7 +15,7 @@ pub struct RenderError(String);
 /// Default base URL of the runbook links: the `docs` directory of this repository.
 pub const RUNBOOKS: &str = "docs";
 
-/// Expands the two abbreviations in the queries of alerts and panels.
+/// Expands the abbreviations in the queries of alerts and panels.
 ///
 /// `@id` stands for the labels that identify a MysqlCluster. `cluster` is either equal to `mysql_cluster`, or has been
 /// overwritten with the name of the Kubernetes cluster. It then separates equally named clusters, such as the two sides
@@ -23,8 +23,11 @@ pub const RUNBOOKS: &str = "docs";
 ///
 /// `@leader`, after a selector, drops the series of standby operator replicas while the cluster has a leader. A standby
 /// runs no hooks and may not reach every server, and its observations decide nothing.
+///
+/// `@quiet`, after an expression, drops the clusters for which `BatonHostDown` stands.
 fn expand(query: &str) -> String {
     let leader = "unless on (@id, job, instance) (baton_cluster_leader == 0 and on (@id) baton_cluster_leader == 1)";
+    let query = query.replace("@quiet", "unless on (@id) baton_cluster_dead_host");
     query.replace("@leader", leader).replace("@id", "cluster, mysql_cluster")
 }
 

@@ -16,6 +16,7 @@ use super::{
     HookContext, REPORT_MARGIN, TIMED_OUT, is_retried, lock,
     order::Order,
     outage::UNRESOLVED_AFTER,
+    per_host::{Subject, Turn},
     poll::{POLL_INTERVAL, Purpose, RunState},
 };
 use crate::{
@@ -57,6 +58,8 @@ pub(super) struct HookRunner {
     burst_since: Option<Instant>,
     /// The veto of the attempt before this one, in the same outage.
     earlier_veto: Option<String>,
+    /// Shows the tasks of other clusters that this one is alive.
+    alive: Arc<()>,
 }
 
 impl HookRunner {
@@ -72,6 +75,7 @@ impl HookRunner {
         let earlier_veto = lock(&context.attempts).veto.clone().filter(|_| is_attempt);
         Self {
             earlier_veto,
+            alive: Arc::default(),
             context,
             order,
             blocked_since: None,
@@ -99,7 +103,8 @@ impl HookRunner {
             if self.context.shared.leads() {
                 self.begun.get_or_insert_with(Instant::now);
                 self.skip_repeated_messages(&recovery);
-                let held = self.held(&recovery);
+                let mut held = self.held(&recovery);
+                self.take_turns(&recovery, &mut held);
                 polls.extend(self.polls(&recovery, &held));
                 if polls.is_empty() && held.is_empty() && self.persist_if_finished(&recovery).await {
                     return;
@@ -166,6 +171,31 @@ impl HookRunner {
             !is_urgent && !self.runs[*index].is_committed() && (is_burst || has_early && !is_early(run))
         };
         open.into_iter().filter(is_held).collect()
+    }
+
+    /// Skips the due `oncePerHost` hooks that have run for another cluster, and holds those that are running for one.
+    fn take_turns(&mut self, recovery: &Recovery, held: &mut BTreeSet<usize>) {
+        let HookContext { shared, key, desired, .. } = &*self.context;
+        let (desired, (runs, mut done)) = (Arc::clone(&desired.borrow()), self.ends());
+        let is_failure = !recovery.cause.kind().is_requested();
+        for (index, state) in
+            self.runs.iter_mut().enumerate().filter(|(_, it)| is_failure && it.purpose == Purpose::Real)
+        {
+            let is_once = desired.hook(&state.ran.run.hook).is_some_and(|hook| hook.once_per_host == Some(true));
+            let is_new = done[index].is_none() && !state.is_committed() && !held.contains(&index);
+            if !(is_once && is_new && hook::due(recovery, &desired.policy.hooks, &runs, &done, index)) {
+                continue;
+            }
+            let subject = Subject::of(key, recovery, &state.ran.run);
+            match shared.host_calls.turn(subject, &key.name, &self.alive) {
+                Turn::Run => {}
+                Turn::Wait => drop(held.insert(index)),
+                Turn::Skip(cluster) => {
+                    let said = format!("skipped, because it ran for {cluster}, whose server failed on the same host");
+                    (state.ran.outcome, state.ran.said, done[index]) = (Outcome::Succeeded, Some(said), Some(true));
+                }
+            }
+        }
     }
 
     /// Returns the pause before the Job of a hook run is polled again.
@@ -258,7 +288,9 @@ impl HookRunner {
         if state.ended().is_none() && self.timed_out(recovery, &state.ran.run) {
             state.fail(TIMED_OUT);
         }
-        if state.ended().is_some() && state.purpose == Purpose::Real {
+        if let Some(has_succeeded) = state.ended().filter(|_| state.purpose == Purpose::Real) {
+            let HookContext { shared, key, .. } = &*self.context;
+            shared.host_calls.ended(&Subject::of(key, recovery, &state.ran.run), &key.name, has_succeeded);
             self.report(recovery, &state.ran);
         }
         if let Some(has_succeeded) = state.ended().filter(|_| is_retried(recovery)) {

@@ -2,13 +2,13 @@
 
 use jiff::Timestamp;
 
-use super::{HookContext, poll::Purpose, unrecorded::event_id};
+use super::{HookContext, per_host, poll::Purpose, unrecorded::event_id};
 use crate::{
     controllers::model::desired::Desired,
     core::{
         failover::{
             hook,
-            hook::variables::{CHANGE_ID, TEST, VariableSource},
+            hook::variables::{AFFECTED_CLUSTERS, CHANGE_ID, TEST, VariableSource},
             recovery::{Phase, Recovery},
         },
         model::{
@@ -50,6 +50,9 @@ pub(super) fn variables<'a>(
     };
     let mut variables = hook::variables::variables(&about, recovery, run);
     variables.extend([(CHANGE_ID, change_id(desired, recovery)), (TEST, imagined.is_some().to_string())]);
+    let host = recovery.old_primary.host();
+    let affected = per_host::affected(&context.shared.clusters.borrow(), &context.key, host, Timestamp::now());
+    variables.push((AFFECTED_CLUSTERS, affected.join(",")));
     variables.extend(desired.hooks.variables.iter().map(|(name, value)| (name.as_str(), value.clone())));
     variables
 }

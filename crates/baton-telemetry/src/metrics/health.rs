@@ -4,12 +4,16 @@
 //! The leader first applies the changes that it has not written yet.
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use baton_api::v1alpha1::{MysqlCluster, MysqlClusterStatus};
-use baton_client::render::health::{Health, Level};
+use baton_client::render::{
+    health::{Health, Level},
+    hosts,
+};
 use baton_core::model::id::ClusterKey;
 use jiff::Timestamp;
 use prometheus::{
@@ -43,32 +47,36 @@ impl Renderers {
 }
 
 struct HealthCollector {
-    /// An empty family, which provides the description.
-    described: IntGaugeVec,
+    /// Empty families, which provide the descriptions.
+    described: [IntGaugeVec; 2],
     clusters: Clusters,
     renderers: Renderers,
 }
 
-fn family() -> Result<IntGaugeVec, prometheus::Error> {
-    let opts = Opts::new("baton_cluster_health", "1 for each risk of the cluster, or for the level healthy.");
-    IntGaugeVec::new(opts, &["cluster", "level", "risk", "code"])
+fn families() -> Result<[IntGaugeVec; 2], prometheus::Error> {
+    let health = Opts::new("baton_cluster_health", "1 for each risk of the cluster, or for the level healthy.");
+    let dead = Opts::new("baton_cluster_dead_host", "1 for each dead host on which the cluster has a server.");
+    Ok([
+        IntGaugeVec::new(health, &["cluster", "level", "risk", "code"])?,
+        IntGaugeVec::new(dead, &["cluster", "host"])?,
+    ])
 }
 
 impl Collector for HealthCollector {
     fn desc(&self) -> Vec<&Desc> {
-        self.described.desc()
+        self.described.iter().flat_map(Collector::desc).collect()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let Ok(family) = family() else { return Vec::new() };
+        let Ok([family, dead_hosts]) = families() else { return Vec::new() };
         // The controller cannot update the map while it is borrowed.
         let clusters = self.clusters.borrow().clone();
         let renderers = self.renderers.lock().clone();
-        let (empty, now) = (MysqlClusterStatus::default(), Timestamp::now());
+        let (empty, now, mut statuses) = (MysqlClusterStatus::default(), Timestamp::now(), Vec::new());
         for (key, cluster) in &clusters {
             let stored = cluster.status.as_ref().unwrap_or(&empty);
-            let wanted = renderers.get(key).and_then(|render| render(stored));
-            let health = Health::of_status(Some(wanted.as_ref().unwrap_or(stored)), cluster.metadata.generation, now);
+            let status = renderers.get(key).and_then(|render| render(stored)).map_or(Cow::Borrowed(stored), Cow::Owned);
+            let health = Health::of_status(Some(&status), cluster.metadata.generation, now);
             let name = key.to_string();
             let set = |level: Level, risk: &str, code: &str| {
                 family.with_label_values(&[name.as_str(), level.label(), risk, code]).set(1);
@@ -79,8 +87,12 @@ impl Collector for HealthCollector {
             for finding in &health.findings {
                 set(finding.risk.level(), finding.risk.name(), finding.analysis.map_or("", |it| it.code.as_str()));
             }
+            statuses.push((name, status));
         }
-        family.collect()
+        for dead in hosts::dead(statuses.iter().map(|(name, status)| (name.clone(), status.as_ref()))) {
+            dead.clusters.iter().for_each(|name| dead_hosts.with_label_values(&[name, &dead.host]).set(1));
+        }
+        [family.collect(), dead_hosts.collect()].concat()
     }
 }
 
@@ -90,7 +102,7 @@ impl Metrics {
     /// # Errors
     /// [`MetricsError`] if it is called twice.
     pub fn export_health(&self, clusters: Clusters) -> Result<(), MetricsError> {
-        let collector = HealthCollector { described: family()?, clusters, renderers: self.renderers.clone() };
+        let collector = HealthCollector { described: families()?, clusters, renderers: self.renderers.clone() };
         Ok(self.registry.register(Box::new(collector))?)
     }
 

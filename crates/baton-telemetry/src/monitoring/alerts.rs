@@ -23,7 +23,7 @@ pub struct Alert {
     pub severity: Severity,
     /// Time for which the expression must hold before the alert fires (the rule's `for` field).
     pub hold: &'static str,
-    /// PromQL expression, with the abbreviations `@id` and `@leader`.
+    /// PromQL expression, with the abbreviations `@id`, `@leader` and `@quiet`.
     pub expr: &'static str,
     /// Short description of the problem, used as the `summary` annotation.
     pub about: &'static str,
@@ -31,7 +31,7 @@ pub struct Alert {
     pub advice: &'static str,
 }
 
-/// Alerts about the operator itself. Its own series have the label `cluster` only if Prometheus has added it, and it then
+/// Alerts about the operator itself, and about hosts. Its own series have the label `cluster` only if Prometheus has added it, and it then
 /// separates the installations in several Kubernetes clusters.
 pub const OPERATOR: &[Alert] = &[
     Alert {
@@ -115,6 +115,14 @@ pub const OPERATOR: &[Alert] = &[
         about: "The operator is writing to the API server more often than cluster activity explains.",
         advice: "Find out which kind of object it writes, and which other controller modifies that object.",
     },
+    Alert {
+        name: "BatonHostDown",
+        severity: Severity::Major,
+        hold: "1m",
+        expr: "count by (job, namespace, host) (max by (job, namespace, host, @id) (baton_cluster_dead_host))",
+        about: "No server on {{ $labels.host }} responds. It affects {{ $value }} clusters.",
+        advice: "Run kubectl baton status -A, which names the clusters that lack a primary or could not fail over again.",
+    },
 ];
 
 /// Alerts about an individual cluster.
@@ -148,7 +156,7 @@ pub const CLUSTERS: &[Alert] = &[
         hold: "10m",
         expr: concat!(
             r#"max by (@id) (baton_cluster_health{risk=~"NoFailover|FailoverAtRisk"} @leader) "#,
-            r#"unless on (@id) baton_cluster_health{level="critical"}"#
+            r#"unless on (@id) baton_cluster_health{level="critical"} @quiet"#
         ),
         about: "The primary is healthy, but Baton could not fail over if it failed now.",
         advice: "Read the FailoverReady condition to see what blocks a failover.",
@@ -205,7 +213,7 @@ pub const CLUSTERS: &[Alert] = &[
         name: "BatonRecovered",
         severity: Severity::Warning,
         hold: "0s",
-        expr: r#"max by (@id) (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0"#,
+        expr: r#"max by (@id) (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0 @quiet"#,
         about: "A failover, switchover or other recovery succeeded in the last hour.",
         advice: "Review the MysqlFailover record and acknowledge it, so that its cooldown does not block a failover.",
     },
@@ -422,7 +430,8 @@ fn of_analysis(code: Code, runbooks: &str) -> Rule {
         // one per cluster.
         (format!("count by (job, instance) ({series} > 0) > 0"), "Baton on {{ $labels.instance }}")
     } else {
-        (expand(&format!("max by (@id) ({series} @leader) > 0")), CLUSTER)
+        let quiet = if follows_from_dead_host(code) { " @quiet" } else { "" };
+        (expand(&format!("max by (@id) ({series} @leader) > 0{quiet}")), CLUSTER)
     };
     Rule {
         alert: format!("Baton{}", row.name),
@@ -440,6 +449,11 @@ fn of_analysis(code: Code, runbooks: &str) -> Rule {
 /// Checks whether an analysis describes the operator replica rather than the cluster that it probes.
 fn of_the_operator(code: Code) -> bool {
     matches!(code, Code::WatchingAnew | Code::OperatorIsolated)
+}
+
+/// Checks whether an analysis only reports that a cluster with a working primary has lost replicas.
+fn follows_from_dead_host(code: Code) -> bool {
+    matches!(code, Code::PrimarySingleReplicaDead | Code::AllPrimaryReplicasNotReplicatingOrDead)
 }
 
 /// Returns the `for` duration of an analysis alert. A normal failover finishes well within it.

@@ -36,8 +36,14 @@ fn metrics() -> BTreeMap<String, BTreeSet<String>> {
     metrics.replica_lag(&cluster, Some(7));
     metrics.expected_failover(&cluster, Some(3));
     metrics.leads_cluster(&cluster, true);
-    let object = baton_api::v1alpha1::MysqlCluster::new("shop", serde_json::from_str("{}").unwrap());
-    metrics.export_health(tokio::sync::watch::channel([(cluster.clone(), object.into())].into()).1).unwrap();
+    let on_dead_host = |name: &str| {
+        let status =
+            serde_json::json!({ "servers": [{ "address": "db:3306", "role": "Replica", "state": "Unreachable" }] });
+        let object =
+            serde_json::from_value(serde_json::json!({ "metadata": {}, "spec": {}, "status": status })).unwrap();
+        (ClusterKey { name: name.to_owned(), ..cluster.clone() }, std::sync::Arc::new(object))
+    };
+    metrics.export_health(tokio::sync::watch::channel(["shop", "pay"].map(on_dead_host).into()).1).unwrap();
     metrics.leading(true);
     metrics.lease_renewal(WriteOutcome::Applied, 3, 4);
     metrics.api_write("MysqlCluster", WriteOutcome::Applied, 3);

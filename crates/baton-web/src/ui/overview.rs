@@ -4,7 +4,12 @@ use std::collections::BTreeSet;
 
 use askama::Template;
 use baton_api::v1alpha1::{MysqlFailover, mysql_failover::LostRole};
-use baton_client::render::{cluster::condition, health::Level, instances, record};
+use baton_client::render::{
+    cluster::condition,
+    health::Level,
+    hosts::{self, DeadHost},
+    instances, record,
+};
 use baton_core::model::id::ServerAddr;
 use baton_engine::cluster_state::ClusterState;
 use jiff::Timestamp;
@@ -25,6 +30,7 @@ struct Summary<'a> {
     /// Number of listed clusters at each urgency level.
     counts: Vec<(Level, usize)>,
     has_leader: bool,
+    dead_hosts: Vec<DeadHost>,
 }
 
 #[derive(Template)]
@@ -63,6 +69,9 @@ pub(super) fn page(data: &PageData, query: &str) -> Page {
         shown: found.len(),
         counts,
         has_leader: data.node.has_leader(),
+        dead_hosts: hosts::dead(
+            data.clusters.iter().filter_map(|it| Some((it.key.to_string(), it.object.status.as_ref()?))),
+        ),
     };
     let parts = vec![Part::new("summary", &summary)];
     let rows = found.into_iter().map(|(state, cluster, found)| row(cluster, state, found, data.now)).collect();

@@ -18,6 +18,7 @@ use crate::v1alpha1::common::Duration;
 #[x_kube(validation = ("!has(self.dns) || has(self.dns.rfc2136.name) && (!has(self.on) || self.on.all(event, event in ['PostPrimaryFailover', 'PostSwitchover'])) && (!has(self.events) || self.events.all(event, event in ['PostPrimaryFailover', 'PostSwitchover']))", "a dns hook must set dns.rfc2136.name, and may run only on PostPrimaryFailover and PostSwitchover, because other events have no new primary"))]
 #[x_kube(validation = ("!has(self.whenUnreachable) || has(self.http) || has(self.sql)", "whenUnreachable applies only to http and sql hooks"))]
 #[x_kube(validation = ("!has(self.prestart) || !self.prestart || has(self.podTemplateName) || has(self.job) && has(self.job.command)", "prestart needs job.command or podTemplateName; http, sql and dns hooks use a waiting Job without it"))]
+#[x_kube(validation = ("!has(self.oncePerHost) || !self.oncePerHost || !has(self.dns) && (!has(self.failurePolicy) || self.failurePolicy != 'Abort')", "oncePerHost is not allowed with failurePolicy Abort or with dns, because each cluster needs such a hook"))]
 pub struct Hook {
     /// Name of the hook, unique in this MysqlCluster.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
@@ -52,6 +53,11 @@ pub struct Hook {
     /// Needs the chart value jobs.waiting. Default: false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prestart: Option<bool>,
+
+    /// If true, and the primaries of several clusters in this namespace fail on one host, only one of the hooks with
+    /// this name runs for each event. Use it for messages. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub once_per_host: Option<bool>,
 
     /// If true (default), later hooks of the same event start only after this one has finished.
     #[serde(default = "yes")]

@@ -97,6 +97,8 @@ pub const NAMES: [&str; 45] = [
 pub const CHANGE_ID: &str = "BATON_CHANGE_ID";
 /// The variable that is `true` in a test of the hooks, and otherwise `false`.
 pub const TEST: &str = "BATON_TEST";
+/// The variable that lists the clusters whose primaries have failed on the same host.
+pub const AFFECTED_CLUSTERS: &str = "BATON_AFFECTED_CLUSTERS";
 /// Name prefix of the variables from `spec.variables`.
 pub const USER_PREFIX: &str = "BATON_VAR_";
 
@@ -105,9 +107,9 @@ pub fn variable_name(key: &str) -> String {
     format!("{USER_PREFIX}{}", key.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
 }
 
-/// Returns the names of the variables that every hook gets: [`NAMES`], and the two that the hook controller adds.
+/// Returns the names of the variables that every hook gets: [`NAMES`], and those that the hook controller adds.
 pub fn built_in() -> impl Iterator<Item = &'static str> {
-    NAMES.into_iter().chain([CHANGE_ID, TEST])
+    NAMES.into_iter().chain([CHANGE_ID, TEST, AFFECTED_CLUSTERS])
 }
 
 /// Returns the variables for one hook run, in the order of [`NAMES`].

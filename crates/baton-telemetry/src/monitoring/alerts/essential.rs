@@ -5,10 +5,11 @@ use baton_core::diagnose::analysis::Severity;
 use super::Alert;
 
 /// The alerts that the set shares with the full one.
-pub(super) const KEPT: [&str; 12] = [
+pub(super) const KEPT: [&str; 13] = [
     "BatonAbsent",
     "BatonNoLeader",
     "BatonShardWithoutLeader",
+    "BatonHostDown",
     "BatonClusterNotReady",
     "BatonNotFailoverReady",
     "BatonVolumeNearlyFull",
@@ -36,7 +37,10 @@ pub(super) const SUMMARIES: [Alert; 3] = [
         name: "BatonDataAtRisk",
         severity: Severity::Major,
         hold: "5m",
-        expr: r#"max by (@id, code) (baton_cluster_health{risk=~"DataAtRisk|Diverging"} @leader)"#,
+        expr: concat!(
+            r#"max by (@id, code) (baton_cluster_health{risk="DataAtRisk"} @leader) @quiet "#,
+            r#"or max by (@id, code) (baton_cluster_health{risk="Diverging"} @leader)"#
+        ),
         about: "Some transactions may exist on only one server.",
         advice: ADVICE,
     },
