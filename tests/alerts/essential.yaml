@@ -111,18 +111,23 @@ tests:
         exp_samples:
           - { labels: '{mysql_cluster="late", alertname="BatonBackupLate"}', value: 1 }
 
-  - name: a dead host is one alert, beside those of the clusters that have no primary
+  - name: a dead host is one alert for an hour, beside those of the clusters that have no primary
     interval: 1m
     input_series:
-      - { series: 'baton_cluster_dead_host{mysql_cluster="moved",host="db-7",instance="a"}', values: '1x30' }
-      - { series: 'baton_cluster_dead_host{mysql_cluster="moved",host="db-7",instance="b"}', values: '1x30' }
-      - { series: 'baton_cluster_dead_host{mysql_cluster="stuck",host="db-7",instance="a"}', values: '1x30' }
-      - { series: 'baton_cluster_health{mysql_cluster="moved",level="major",risk="NoFailover",instance="a"}', values: '1x30' }
-      - { series: 'baton_cluster_health{mysql_cluster="moved",level="major",risk="DataAtRisk",instance="a"}', values: '1x30' }
-      - { series: 'baton_cluster_health{mysql_cluster="stuck",level="critical",risk="NoWrites",code="DeadPrimary",instance="a"}', values: '1x30' }
+      - { series: 'baton_cluster_dead_host{mysql_cluster="moved",host="db-7",instance="a"}', values: '1x90' }
+      - { series: 'baton_cluster_dead_host{mysql_cluster="moved",host="db-7",instance="b"}', values: '1x90' }
+      - { series: 'baton_cluster_dead_host{mysql_cluster="stuck",host="db-7",instance="a"}', values: '1x90' }
+      - { series: 'baton_cluster_health{mysql_cluster="moved",level="major",risk="NoFailover",instance="a"}', values: '1x90' }
+      - { series: 'baton_cluster_health{mysql_cluster="moved",level="major",risk="DataAtRisk",instance="a"}', values: '1x90' }
+      - { series: 'baton_cluster_health{mysql_cluster="stuck",level="critical",risk="NoWrites",code="DeadPrimary",instance="a"}', values: '1x90' }
     promql_expr_test:
       - expr: count by (mysql_cluster, host, alertname) (ALERTS{alertstate="firing",alertname!="BatonAbsent"})
         eval_time: 20m
         exp_samples:
           - { labels: '{host="db-7", alertname="BatonHostDown"}', value: 1 }
           - { labels: '{mysql_cluster="stuck", alertname="BatonCriticalProblem"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing",mysql_cluster="moved"})
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="BatonDataAtRisk"}', value: 1 }
+          - { labels: '{alertname="BatonNotFailoverReady"}', value: 1 }

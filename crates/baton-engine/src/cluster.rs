@@ -176,7 +176,7 @@ impl<W: ClusterPorts> Cluster<W> {
         let tick_ms = |task: &Self| task.scheduler.tick_ms(is_acting(task));
         let mut tick = pin!(ports.sleep_ms(tick_ms(&self)));
         loop {
-            let is_queued = self.recovery.permit.is_waiting();
+            let is_queued = self.recovery.permit.is_waiting() && ports.leader_until().is_some();
             let step = async {
                 match self.recovery.runner_mut() {
                     Some(runner) => runner.next().await,

@@ -49,6 +49,8 @@ pub struct RecoveryLimiter(Arc<Mutex<Queue>>);
 struct Queue {
     /// The clusters whose permits count toward the limit, by the number of the permit.
     counted: BTreeMap<u64, ClusterKey>,
+    /// The same for the permits whose recoveries wait for a hook.
+    exempt: BTreeMap<u64, ClusterKey>,
     /// Number of permits, including those that do not count.
     running: usize,
     is_burst: watch::Sender<bool>,
@@ -129,6 +131,7 @@ impl Drop for RecoveryPermit {
         if let Some((limiter, number)) = self.0.take() {
             let mut queue = limiter.queue();
             queue.counted.remove(&number);
+            queue.exempt.remove(&number);
             queue.running = queue.running.saturating_sub(1);
             if queue.running == 0 {
                 queue.is_burst.send_replace(false);
@@ -164,9 +167,11 @@ impl RecoveryLimiter {
         RecoveryPermit(Some((self.clone(), number)))
     }
 
-    /// Lets the permit of `cluster` count only toward a burst, because its recovery waits for a hook.
-    pub fn exempt(&self, cluster: &ClusterKey) {
-        self.queue().counted.retain(|_, key| key != cluster);
+    /// Sets whether the permit of `cluster` counts only toward a burst, because its recovery waits for a hook.
+    pub fn exempt(&self, cluster: &ClusterKey, is_exempt: bool) {
+        let Queue { counted, exempt, .. } = &mut *self.queue();
+        let (from, to) = if is_exempt { (counted, exempt) } else { (exempt, counted) };
+        to.extend(from.extract_if(.., |_, key| key == cluster));
     }
 
     /// Checks whether the queued `cluster` would get a permit now.
@@ -316,8 +321,10 @@ mod tests {
             (0..CONCURRENT_RECOVERIES_MAX + 2).map(|number| limiter.try_acquire(&key(number), 0, Mono(0))).collect();
         let next = || [0, 1].map(|later| limiter.is_next(&key(CONCURRENT_RECOVERIES_MAX + later), Mono(0)));
         assert_eq!(next(), [false, false]);
-        limiter.exempt(&key(0));
+        limiter.exempt(&key(0), true);
         assert_eq!(next(), [true, false]);
+        limiter.exempt(&key(0), false);
+        assert_eq!(next(), [false, false]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,10 +24,12 @@ pub const RUNBOOKS: &str = "docs";
 /// `@leader`, after a selector, drops the series of standby operator replicas while the cluster has a leader. A standby
 /// runs no hooks and may not reach every server, and its observations decide nothing.
 ///
-/// `@quiet`, after an expression, drops the clusters for which `BatonHostDown` stands.
+/// `@quiet`, after an expression, drops the clusters for which `BatonHostDown` stands. It does so for a little longer than
+/// `BatonRecovered` lasts, so that a retired host hides no later problem.
 fn expand(query: &str) -> String {
     let leader = "unless on (@id, job, instance) (baton_cluster_leader == 0 and on (@id) baton_cluster_leader == 1)";
-    let query = query.replace("@quiet", "unless on (@id) baton_cluster_dead_host");
+    let quiet = "unless on (@id) (baton_cluster_dead_host unless on (@id, host) baton_cluster_dead_host offset 65m)";
+    let query = query.replace("@quiet", quiet);
     query.replace("@leader", leader).replace("@id", "cluster, mysql_cluster")
 }
 

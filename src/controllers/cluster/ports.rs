@@ -209,10 +209,10 @@ impl Journal for ClusterPorts {
         let has_pre_check = hooks.prepare(recovery);
         passing("Begin", Box::pin(self.records.begin(recovery))).await?;
         self.written(recovery);
-        if has_pre_check {
-            self.limiter.exempt(self.records.key());
-        }
-        hooks.await_pre_failover(recovery).await.map_err(JournalError::Vetoed)?;
+        self.limiter.exempt(self.records.key(), has_pre_check);
+        let verdict = hooks.await_pre_failover(recovery).await;
+        self.limiter.exempt(self.records.key(), false);
+        verdict.map_err(JournalError::Vetoed)?;
         if let Some(proxies) = &self.proxies {
             Box::pin(proxies.begin(recovery, &self.servers)).await.map_err(JournalError::Vetoed)?;
         }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -26,31 +26,13 @@ use crate::{
 /// Time within which failovers from one host count as one incident.
 const INCIDENT: Duration = Duration::from_secs(300);
 
-/// The calls of `oncePerHost` hooks that are running or have recently succeeded. Clones share their state.
+/// The recent calls of `oncePerHost` hooks that have not failed, each with its cluster. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct HostCalls(Arc<Mutex<BTreeMap<Subject, Call>>>);
+pub(crate) struct HostCalls(Arc<Mutex<BTreeMap<Subject, (String, Instant)>>>);
 
 /// The calls that stand for each other: by namespace, host, hook and event.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Subject(String, String, String, Event);
-
-#[derive(Debug)]
-struct Call {
-    cluster: String,
-    /// Ends with the hook task, so that a call which is never reported blocks no other.
-    task: Weak<()>,
-    succeeded_at: Option<Instant>,
-}
-
-/// The next step of a hook run.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Turn {
-    Run,
-    /// The hook is running for another cluster, and may still fail.
-    Wait,
-    /// The hook has succeeded for this cluster.
-    Skip(String),
-}
 
 impl Subject {
     pub(super) fn of(cluster: &ClusterKey, recovery: &Recovery, run: &Run) -> Self {
@@ -59,31 +41,19 @@ impl Subject {
 }
 
 impl HostCalls {
-    /// Reserves the call for `cluster`, unless another one has it.
-    pub(super) fn turn(&self, subject: Subject, cluster: &str, task: &Arc<()>) -> Turn {
+    /// Reserves the call for `cluster`, or returns the cluster that has it. No cluster waits for the outcome of another's
+    /// call, because that would delay its later hooks.
+    pub(super) fn reserve(&self, subject: Subject, cluster: &str) -> Result<(), String> {
         let mut calls = lock(&self.0);
-        calls.retain(|_, call| call.succeeded_at.map_or(call.task.strong_count() > 0, |at| at.elapsed() < INCIDENT));
-        match calls.get(&subject).filter(|call| call.cluster != cluster) {
-            Some(Call { cluster, succeeded_at: Some(_), .. }) => Turn::Skip(cluster.clone()),
-            Some(_) => Turn::Wait,
-            None => {
-                calls.insert(
-                    subject,
-                    Call { cluster: cluster.to_owned(), task: Arc::downgrade(task), succeeded_at: None },
-                );
-                Turn::Run
-            }
-        }
+        calls.retain(|_, (_, at)| at.elapsed() < INCIDENT);
+        let holder = calls.entry(subject).or_insert_with(|| (cluster.to_owned(), Instant::now())).0.clone();
+        drop(calls);
+        if holder == cluster { Ok(()) } else { Err(holder) }
     }
 
-    /// Reports the end of a hook run of `cluster`. After a failure, the next cluster gets its turn.
-    pub(super) fn ended(&self, subject: &Subject, cluster: &str, has_succeeded: bool) {
-        let mut calls = lock(&self.0);
-        match calls.get_mut(subject).filter(|call| call.cluster == cluster) {
-            Some(call) if has_succeeded => call.succeeded_at = Some(Instant::now()),
-            Some(_) => drop(calls.remove(subject)),
-            None => {}
-        }
+    /// Lets the next cluster make a call that has failed for `cluster`.
+    pub(super) fn release(&self, subject: &Subject, cluster: &str) {
+        lock(&self.0).retain(|other, (holder, _)| other != subject || holder != cluster);
     }
 }
 
@@ -116,24 +86,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn hook_is_skipped_only_after_it_has_succeeded_for_another_cluster_of_the_host() {
-        let (calls, task) = (HostCalls::default(), Arc::new(()));
-        let turn = |host, cluster: &str| calls.turn(subject(host), cluster, &task);
-        assert_eq!([turn("x", "a"), turn("x", "b"), turn("y", "b")], [Turn::Run, Turn::Wait, Turn::Run]);
-        calls.ended(&subject("x"), "a", false);
-        assert_eq!([turn("x", "b"), turn("x", "c")], [Turn::Run, Turn::Wait]);
-        calls.ended(&subject("x"), "b", true);
-        assert_eq!(turn("x", "c"), Turn::Skip("b".to_owned()));
-        tokio::time::advance(INCIDENT).await;
-        assert_eq!(turn("x", "c"), Turn::Run);
-    }
-
-    #[test]
-    fn call_of_an_ended_task_blocks_no_other() {
+    async fn call_belongs_to_one_cluster_of_a_host_until_it_fails_or_the_incident_is_over() {
         let calls = HostCalls::default();
-        for cluster in ["a", "b"] {
-            assert_eq!(calls.turn(subject("x"), cluster, &Arc::new(())), Turn::Run);
-        }
+        let holder = |host, cluster| calls.reserve(subject(host), cluster).err().unwrap_or_default();
+        assert_eq!([holder("x", "a"), holder("x", "b"), holder("y", "b"), holder("x", "a")], ["", "a", "", ""]);
+        calls.release(&subject("x"), "b");
+        assert_eq!(holder("x", "c"), "a");
+        calls.release(&subject("x"), "a");
+        assert_eq!([holder("x", "b"), holder("x", "c")], ["", "b"]);
+        tokio::time::advance(INCIDENT).await;
+        assert_eq!(holder("x", "c"), "");
     }
 
     #[test]

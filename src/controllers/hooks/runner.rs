@@ -16,7 +16,7 @@ use super::{
     HookContext, REPORT_MARGIN, TIMED_OUT, is_retried, lock,
     order::Order,
     outage::UNRESOLVED_AFTER,
-    per_host::{Subject, Turn},
+    per_host::Subject,
     poll::{POLL_INTERVAL, Purpose, RunState},
 };
 use crate::{
@@ -58,8 +58,6 @@ pub(super) struct HookRunner {
     burst_since: Option<Instant>,
     /// The veto of the attempt before this one, in the same outage.
     earlier_veto: Option<String>,
-    /// Shows the tasks of other clusters that this one is alive.
-    alive: Arc<()>,
 }
 
 impl HookRunner {
@@ -75,7 +73,6 @@ impl HookRunner {
         let earlier_veto = lock(&context.attempts).veto.clone().filter(|_| is_attempt);
         Self {
             earlier_veto,
-            alive: Arc::default(),
             context,
             order,
             blocked_since: None,
@@ -103,9 +100,9 @@ impl HookRunner {
             if self.context.shared.leads() {
                 self.begun.get_or_insert_with(Instant::now);
                 self.skip_repeated_messages(&recovery);
-                let mut held = self.held(&recovery);
-                self.take_turns(&recovery, &mut held);
-                polls.extend(self.polls(&recovery, &held));
+                let (held, progress) = (self.held(&recovery), self.progress(&recovery));
+                self.skip_calls_of_other_clusters(&progress, &held);
+                polls.extend(self.polls(&recovery, &progress, &held));
                 if polls.is_empty() && held.is_empty() && self.persist_if_finished(&recovery).await {
                     return;
                 }
@@ -149,8 +146,9 @@ impl HookRunner {
         self.outcomes.send_replace(self.runs.iter().map(|state| state.ran.outcome.clone()).collect());
     }
 
-    /// Returns the runs that must not start yet, because they would take CPU time from a burst of failovers. Vetoes and
-    /// `dns` hooks are never held. Afterwards, the runs for the start of the failover still come before those for its end.
+    /// Returns the runs that must not start yet, because they would take CPU time from a burst of failovers. Afterwards,
+    /// the runs for the start of the failover still come before those for its end. Vetoes, `dns` hooks and the hooks
+    /// before those are never held.
     fn held(&mut self, recovery: &Recovery) -> BTreeSet<usize> {
         let is_burst = is_retried(recovery) && self.context.shared.limiter.is_burst();
         self.burst_since = self.burst_since.or(is_burst.then(Instant::now));
@@ -167,33 +165,39 @@ impl HookRunner {
         let has_early = open.iter().any(|index| is_early(&runs[*index]));
         let is_held = |index: &usize| {
             let run = &runs[*index];
-            let is_urgent = self.is_blocking(run) || desired.hook(&run.hook).is_some_and(|hook| hook.dns.is_some());
+            let is_dns = |it: &Run| it.on == run.on && desired.hook(&it.hook).is_some_and(|hook| hook.dns.is_some());
+            let is_urgent = self.is_blocking(run) || runs[*index..].iter().any(is_dns);
             !is_urgent && !self.runs[*index].is_committed() && (is_burst || has_early && !is_early(run))
         };
         open.into_iter().filter(is_held).collect()
     }
 
-    /// Skips the due `oncePerHost` hooks that have run for another cluster, and holds those that are running for one.
-    fn take_turns(&mut self, recovery: &Recovery, held: &mut BTreeSet<usize>) {
+    /// Returns the recovery that decides which hooks are due. One that stays blocked is unsuccessful so far, and may never
+    /// end by itself.
+    fn progress(&self, recovery: &Arc<Recovery>) -> Arc<Recovery> {
+        match self.blocked_since.filter(|since| since.elapsed() >= UNRESOLVED_AFTER) {
+            Some(_) => Arc::new(Recovery { phase: Phase::Failed, ..Recovery::clone(recovery) }),
+            None => Arc::clone(recovery),
+        }
+    }
+
+    /// Skips the due `oncePerHost` hooks that run for another cluster.
+    fn skip_calls_of_other_clusters(&mut self, recovery: &Recovery, held: &BTreeSet<usize>) {
         let HookContext { shared, key, desired, .. } = &*self.context;
         let (desired, (runs, mut done)) = (Arc::clone(&desired.borrow()), self.ends());
-        let is_failure = !recovery.cause.kind().is_requested();
-        for (index, state) in
-            self.runs.iter_mut().enumerate().filter(|(_, it)| is_failure && it.purpose == Purpose::Real)
-        {
+        for (index, state) in self.runs.iter_mut().enumerate().filter(|_| !recovery.cause.kind().is_requested()) {
             let is_once = desired.hook(&state.ran.run.hook).is_some_and(|hook| hook.once_per_host == Some(true));
-            let is_new = done[index].is_none() && !state.is_committed() && !held.contains(&index);
-            if !(is_once && is_new && hook::due(recovery, &desired.policy.hooks, &runs, &done, index)) {
-                continue;
-            }
-            let subject = Subject::of(key, recovery, &state.ran.run);
-            match shared.host_calls.turn(subject, &key.name, &self.alive) {
-                Turn::Run => {}
-                Turn::Wait => drop(held.insert(index)),
-                Turn::Skip(cluster) => {
-                    let said = format!("skipped, because it ran for {cluster}, whose server failed on the same host");
-                    (state.ran.outcome, state.ran.said, done[index]) = (Outcome::Succeeded, Some(said), Some(true));
-                }
+            let is_new = done[index].is_none() && !state.is_committed() && !self.polling.contains(&index);
+            if is_once
+                && is_new
+                && state.purpose == Purpose::Real
+                && !held.contains(&index)
+                && hook::due(recovery, &desired.policy.hooks, &runs, &done, index)
+                && let Err(cluster) = shared.host_calls.reserve(Subject::of(key, recovery, &state.ran.run), &key.name)
+            {
+                let said = format!("skipped, because it runs for {cluster}, whose server failed on the same host");
+                (state.ran.outcome, state.ran.said, done[index]) = (Outcome::Succeeded, Some(said), Some(true));
+                self.outcomes.send_modify(|outcomes| outcomes[index] = Outcome::Succeeded);
             }
         }
     }
@@ -262,14 +266,12 @@ impl HookRunner {
     fn polls(
         &mut self,
         recovery: &Arc<Recovery>,
+        progress: &Recovery,
         held: &BTreeSet<usize>,
     ) -> Vec<BoxFuture<'static, (usize, RunState)>> {
         let configured = self.context.desired.borrow().policy.hooks.clone();
         let (all, done) = self.ends();
-        // A recovery that stays blocked is unsuccessful so far, and may never end by itself.
-        let given_up = self.blocked_since.filter(|since| since.elapsed() >= UNRESOLVED_AFTER);
-        let given_up = given_up.map(|_| Recovery { phase: Phase::Failed, ..Recovery::clone(recovery) });
-        let (polling, progress) = (&mut self.polling, given_up.as_ref().unwrap_or(recovery));
+        let polling = &mut self.polling;
         let due = |(index, state): &(usize, &RunState)| {
             let is_due = state.is_committed() || hook::due(progress, &configured, &all, &done, *index);
             state.ended().is_none() && is_due && !held.contains(index) && polling.insert(*index)
@@ -289,8 +291,10 @@ impl HookRunner {
             state.fail(TIMED_OUT);
         }
         if let Some(has_succeeded) = state.ended().filter(|_| state.purpose == Purpose::Real) {
-            let HookContext { shared, key, .. } = &*self.context;
-            shared.host_calls.ended(&Subject::of(key, recovery, &state.ran.run), &key.name, has_succeeded);
+            if !has_succeeded {
+                let HookContext { shared, key, .. } = &*self.context;
+                shared.host_calls.release(&Subject::of(key, recovery, &state.ran.run), &key.name);
+            }
             self.report(recovery, &state.ran);
         }
         if let Some(has_succeeded) = state.ended().filter(|_| is_retried(recovery)) {

@@ -42,6 +42,10 @@ impl Fixture {
 
     /// Creates the fixture with the given timeout for the hook.
     async fn with_timeout(timeout: &str) -> Self {
+        Self::with_fields(json!({ "failurePolicy": "Abort", "timeout": timeout })).await
+    }
+
+    async fn with_fields(mut ask: Value) -> Self {
         let server = ApiServer::new();
         let client = server.client();
         let (shared, elector) = Shared::standby(&client);
@@ -57,8 +61,7 @@ impl Fixture {
         };
         let shared = Shared { jobs: Some(JobSettings { setup, tier: "Fast".to_owned() }), ..shared };
         let on = ["OnFailureDetection", "PreFailover", "PostPrimaryFailover", "PostUnsuccessfulFailover"];
-        let ask = json!({ "name": "ask", "on": on, "failurePolicy": "Abort", "timeout": timeout,
-            "job": { "image": "localhost/tools" } });
+        (ask["name"], ask["on"], ask["job"]) = (json!("ask"), json!(on), json!({ "image": "localhost/tools" }));
         let desired = desired(json!({ "servers": [{ "host": "p" }], "hooks": [ask] })).await.unwrap();
         let key = desired.key.clone();
         let (view, view_receiver) = watch::channel(None);
@@ -439,5 +442,20 @@ async fn burst_holds_hooks_that_cannot_veto_for_a_bounded_time_and_keeps_their_o
         assert_eq!(created(), if ends { 2 } else { 1 }, "the hook for the end waits for that for the start");
         sleep(crate::engine::recovery_limiter::HOLD_MAX).await;
         assert_eq!(created(), 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hook_runs_once_per_host_only_on_request_and_only_for_failures() {
+    for (once, analysis, runs) in [(true, "DeadPrimary", false), (false, "DeadPrimary", true), (true, "Forced", true)] {
+        let (server, hooks) = Fixture::with_fields(json!({ "oncePerHost": once })).await.lead();
+        let HookContext { shared, key, .. } = &*hooks.context;
+        shared.wait_until_leads(true).await;
+        let mut failover = Recovery { phase: Phase::Writable, ..failover(&[Event::PostPrimaryFailover]) };
+        analysis.clone_into(&mut failover.cause.analysis);
+        shared.host_calls.reserve(per_host::Subject::of(key, &failover, &failover.hooks[0]), "other").unwrap();
+        hooks.recorded(&failover);
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(server.calls().iter().any(|it| it.resource == "jobs" && it.verb == Verb::Create), runs);
     }
 }
