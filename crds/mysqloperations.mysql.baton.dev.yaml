@@ -332,6 +332,8 @@ spec:
         - spec
         title: MysqlOperation
         type: object
+    selectableFields:
+    - jsonPath: .spec.clusterName
     served: true
     storage: true
     subresources:

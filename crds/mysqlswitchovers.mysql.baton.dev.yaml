@@ -317,6 +317,8 @@ spec:
         - spec
         title: MysqlSwitchover
         type: object
+    selectableFields:
+    - jsonPath: .spec.clusterName
     served: true
     storage: true
     subresources:

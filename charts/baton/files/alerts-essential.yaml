@@ -16,9 +16,14 @@ groups:
       summary: "{{ $labels.mysql_cluster }}: Writes have stopped or are unsafe ({{ $labels.code }})."
   - alert: BatonDataAtRisk
     expr: >-
-      max by (cluster, mysql_cluster, code)
-      (baton_cluster_health{risk=~"DataAtRisk|Diverging"} unless on (cluster, mysql_cluster, job, instance)
-      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1))
+      max by (cluster, mysql_cluster, code) (baton_cluster_health{risk="DataAtRisk"}
+      unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0 and
+      on (cluster, mysql_cluster) baton_cluster_leader == 1)) unless on (cluster,
+      mysql_cluster) (baton_cluster_dead_host unless on (cluster, mysql_cluster, host)
+      baton_cluster_dead_host offset 65m) or max by (cluster, mysql_cluster, code)
+      (baton_cluster_health{risk="Diverging"} unless on (cluster, mysql_cluster, job, instance)
+      (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader
+      == 1))
     for: 5m
     labels:
       severity: warning
@@ -70,6 +75,19 @@ groups:
         the same number of shards.
       runbook_url: docs/alerts.md#batonshardwithoutleader
       summary: "Baton: A shard has no leader, so a failed primary in it will not be replaced."
+  - alert: BatonHostDown
+    expr: >-
+      count by (job, namespace, host) (max by (job, namespace, host, cluster,
+      mysql_cluster) (baton_cluster_dead_host))
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      description: >-
+        Run kubectl baton status -A, which names the clusters that lack a primary or
+        could not fail over again.
+      runbook_url: docs/alerts.md#batonhostdown
+      summary: "Baton: No server on {{ $labels.host }} responds. It affects {{ $value }} clusters."
   - alert: BatonClusterNotReady
     expr: >-
       (max by (cluster, mysql_cluster)
@@ -92,7 +110,9 @@ groups:
       max by (cluster, mysql_cluster)
       (baton_cluster_health{risk=~"NoFailover|FailoverAtRisk"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
       == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) unless on
-      (cluster, mysql_cluster) baton_cluster_health{level="critical"}
+      (cluster, mysql_cluster) baton_cluster_health{level="critical"} unless on (cluster,
+      mysql_cluster) (baton_cluster_dead_host unless on (cluster, mysql_cluster, host)
+      baton_cluster_dead_host offset 65m)
     for: 10m
     labels:
       severity: warning

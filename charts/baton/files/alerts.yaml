@@ -97,6 +97,19 @@ groups:
         that object.
       runbook_url: docs/alerts.md#batonwriteswhileidle
       summary: "Baton: The operator is writing to the API server more often than cluster activity explains."
+  - alert: BatonHostDown
+    expr: >-
+      count by (job, namespace, host) (max by (job, namespace, host, cluster,
+      mysql_cluster) (baton_cluster_dead_host))
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      description: >-
+        Run kubectl baton status -A, which names the clusters that lack a primary or
+        could not fail over again.
+      runbook_url: docs/alerts.md#batonhostdown
+      summary: "Baton: No server on {{ $labels.host }} responds. It affects {{ $value }} clusters."
 - name: baton-analyses
   rules:
   - alert: BatonWatchingAnew
@@ -414,6 +427,8 @@ groups:
       max by (cluster, mysql_cluster)
       (baton_analysis{code="AllPrimaryReplicasNotReplicatingOrDead"} unless on (cluster, mysql_cluster, job, instance)
       (baton_cluster_leader == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
+      unless on (cluster, mysql_cluster) (baton_cluster_dead_host unless on (cluster,
+      mysql_cluster, host) baton_cluster_dead_host offset 65m)
     for: 5m
     labels:
       code: AllPrimaryReplicasNotReplicatingOrDead
@@ -439,7 +454,9 @@ groups:
     expr: >-
       max by (cluster, mysql_cluster)
       (baton_analysis{code="PrimarySingleReplicaDead"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader == 0
-      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0
+      and on (cluster, mysql_cluster) baton_cluster_leader == 1)) > 0 unless on (cluster,
+      mysql_cluster) (baton_cluster_dead_host unless on (cluster, mysql_cluster, host)
+      baton_cluster_dead_host offset 65m)
     for: 5m
     labels:
       code: PrimarySingleReplicaDead
@@ -1009,7 +1026,9 @@ groups:
       max by (cluster, mysql_cluster)
       (baton_cluster_health{risk=~"NoFailover|FailoverAtRisk"} unless on (cluster, mysql_cluster, job, instance) (baton_cluster_leader
       == 0 and on (cluster, mysql_cluster) baton_cluster_leader == 1)) unless on
-      (cluster, mysql_cluster) baton_cluster_health{level="critical"}
+      (cluster, mysql_cluster) baton_cluster_health{level="critical"} unless on (cluster,
+      mysql_cluster) (baton_cluster_dead_host unless on (cluster, mysql_cluster, host)
+      baton_cluster_dead_host offset 65m)
     for: 10m
     labels:
       severity: warning
@@ -1090,7 +1109,8 @@ groups:
   - alert: BatonRecovered
     expr: >-
       max by (cluster, mysql_cluster)
-      (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0
+      (increase(baton_recoveries_total{outcome="succeeded"}[1h])) > 0 unless on (cluster, mysql_cluster) (baton_cluster_dead_host
+      unless on (cluster, mysql_cluster, host) baton_cluster_dead_host offset 65m)
     for: 0s
     labels:
       severity: info

@@ -1284,6 +1284,11 @@ spec:
                       maxItems: 8
                       minItems: 1
                       type: array
+                    oncePerHost:
+                      description: |-
+                        If true, and the primaries of several clusters in this namespace fail on one host, only one of the hooks with
+                        this name runs for each event. Use it for messages. Default: false.
+                      type: boolean
                     podTemplateName:
                       description: Name of a PodTemplate in this namespace to run as the hook.
                       maxLength: 253
@@ -1378,6 +1383,10 @@ spec:
                       prestart needs job.command or podTemplateName; http, sql and dns hooks use a
                       waiting Job without it
                     rule: "!has(self.prestart) || !self.prestart || has(self.podTemplateName) || has(self.job) && has(self.job.command)"
+                  - message: >-
+                      oncePerHost is not allowed with failurePolicy Abort or with dns, because each
+                      cluster needs such a hook
+                    rule: "!has(self.oncePerHost) || !self.oncePerHost || !has(self.dns) && (!has(self.failurePolicy) || self.failurePolicy != 'Abort')"
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:

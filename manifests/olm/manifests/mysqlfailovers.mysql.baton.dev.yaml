@@ -681,6 +681,8 @@ spec:
         - spec
         title: MysqlFailover
         type: object
+    selectableFields:
+    - jsonPath: .spec.clusterName
     served: true
     storage: true
     subresources:

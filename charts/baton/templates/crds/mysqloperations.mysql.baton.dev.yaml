@@ -337,6 +337,8 @@ spec:
         - spec
         title: MysqlOperation
         type: object
+    selectableFields:
+    - jsonPath: .spec.clusterName
     served: true
     storage: true
     subresources:
