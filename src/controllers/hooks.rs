@@ -7,7 +7,6 @@ mod findings;
 pub(crate) mod job;
 mod order;
 mod outage;
-pub(crate) mod per_host;
 mod poll;
 mod runner;
 mod sidecars;

@@ -2,6 +2,7 @@
 
 pub(crate) mod allowed_routes;
 pub(crate) mod ownership;
+pub(crate) mod per_host;
 pub(crate) mod registry;
 pub(crate) mod remote;
 pub(crate) mod route_access;
@@ -19,7 +20,6 @@ use tokio::{
 };
 
 use super::{
-    hooks::per_host::HostCalls,
     model::{InstanceSettings, Known, Problem},
     tasks::SharedTasks,
     waiting::{Pool, PoolState},
@@ -109,7 +109,7 @@ pub(crate) struct Shared {
     pub(crate) shutdown: Shutdown,
     pub(crate) limiter: RecoveryLimiter,
     pub(crate) clusters: watch::Receiver<Known>,
-    pub(crate) host_calls: HostCalls,
+    pub(crate) host_calls: per_host::HostCalls,
     pub(crate) registry: ClusterRegistry,
     pub(crate) traces: Traces,
     pub(crate) owners: Owners,
@@ -200,7 +200,7 @@ impl Shared {
             shutdown: Shutdown::default(),
             limiter: RecoveryLimiter::default(),
             clusters: watch::Sender::default().subscribe(),
-            host_calls: HostCalls::default(),
+            host_calls: per_host::HostCalls::default(),
             registry: ClusterRegistry::default(),
             traces: Traces::default(),
             owners: Owners::default(),

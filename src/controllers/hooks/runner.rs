@@ -16,11 +16,10 @@ use super::{
     HookContext, REPORT_MARGIN, TIMED_OUT, is_retried, lock,
     order::Order,
     outage::UNRESOLVED_AFTER,
-    per_host::Subject,
     poll::{POLL_INTERVAL, Purpose, RunState},
 };
 use crate::{
-    controllers::failover::records::hooks::HookRunState,
+    controllers::{failover::records::hooks::HookRunState, shared::per_host::Subject},
     core::{
         failover::{
             hook,

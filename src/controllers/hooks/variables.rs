@@ -2,9 +2,9 @@
 
 use jiff::Timestamp;
 
-use super::{HookContext, per_host, poll::Purpose, unrecorded::event_id};
+use super::{HookContext, poll::Purpose, unrecorded::event_id};
 use crate::{
-    controllers::model::desired::Desired,
+    controllers::{model::desired::Desired, shared::per_host},
     core::{
         failover::{
             hook,

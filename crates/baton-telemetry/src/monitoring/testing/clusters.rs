@@ -71,12 +71,13 @@ fn condition(kind: &str) -> String {
 /// Returns the graph of the risks in the clusters' health.
 fn risks(of: &str) -> Panel {
     let query = format!("count by (level, risk) (max by (@id, level, risk) (baton_cluster_health{of} @leader))");
+    let hosts = format!("count by (host) (max by (@id, host) (baton_cluster_dead_host{of}))");
     Panel {
         title: "Health",
         description: "Number of clusters with each risk, as the web UI and kubectl baton status report it.",
         kind: Kind::Lines("short"),
         size: (24, 6),
-        queries: vec![(query, "{{level}} {{risk}}")],
+        queries: vec![(query, "{{level}} {{risk}}"), (hosts, "on dead host {{host}}")],
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -10,7 +10,6 @@ use baton_client::render::hosts::host_of;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::lock;
 use crate::{
     controllers::model::Known,
     core::{
@@ -32,19 +31,23 @@ pub(crate) struct HostCalls(Arc<Mutex<BTreeMap<Subject, (String, Instant)>>>);
 
 /// The calls that stand for each other: by namespace, host, hook and event.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Subject(String, String, String, Event);
+pub(crate) struct Subject(String, String, String, Event);
 
 impl Subject {
-    pub(super) fn of(cluster: &ClusterKey, recovery: &Recovery, run: &Run) -> Self {
+    pub(crate) fn of(cluster: &ClusterKey, recovery: &Recovery, run: &Run) -> Self {
         Self(cluster.namespace.clone(), recovery.old_primary.host().to_owned(), run.hook.clone(), run.on)
     }
 }
 
 impl HostCalls {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Subject, (String, Instant)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Reserves the call for `cluster`, or returns the cluster that has it. No cluster waits for the outcome of another's
     /// call, because that would delay its later hooks.
-    pub(super) fn reserve(&self, subject: Subject, cluster: &str) -> Result<(), String> {
-        let mut calls = lock(&self.0);
+    pub(crate) fn reserve(&self, subject: Subject, cluster: &str) -> Result<(), String> {
+        let mut calls = self.lock();
         calls.retain(|_, (_, at)| at.elapsed() < INCIDENT);
         let holder = calls.entry(subject).or_insert_with(|| (cluster.to_owned(), Instant::now())).0.clone();
         drop(calls);
@@ -52,14 +55,14 @@ impl HostCalls {
     }
 
     /// Lets the next cluster make a call that has failed for `cluster`.
-    pub(super) fn release(&self, subject: &Subject, cluster: &str) {
-        lock(&self.0).retain(|other, (holder, _)| other != subject || holder != cluster);
+    pub(crate) fn release(&self, subject: &Subject, cluster: &str) {
+        self.lock().retain(|other, (holder, _)| other != subject || holder != cluster);
     }
 }
 
 /// Returns the name of `own`, and those of the other clusters in its namespace whose primary is down on `host`, or has
 /// recently been replaced there.
-pub(super) fn affected(clusters: &Known, own: &ClusterKey, host: &str, now: Timestamp) -> Vec<String> {
+pub(crate) fn affected(clusters: &Known, own: &ClusterKey, host: &str, now: Timestamp) -> Vec<String> {
     let is_affected = |status: &MysqlClusterStatus| {
         let recent =
             status.last_failover.iter().filter(|last| now.duration_since(last.time.0).unsigned_abs() < INCIDENT);
