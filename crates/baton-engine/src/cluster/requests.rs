@@ -224,7 +224,11 @@ impl<W: ClusterPorts> Cluster<W> {
         let running = self.recovery.runner().filter(|runner| !runner.record().phase.finished());
         let ours = running.map(|runner| runner.record().record.clone());
         let unfinished = ours.or_else(|| self.recovery_held_by_job());
-        if let Some(record) = unfinished.filter(|_| self.requests.first(now).is_some()) {
+        // Users see a recovery as done once its new primary is writable, so a switchover waits for the remaining steps.
+        let own = running.map(|runner| runner.record()).filter(|record| record.phase.promoted());
+        let is_ending = own.or(self.history.last.as_ref()).map(|it| &it.record) == unfinished.as_ref();
+        let is_refused = |(request, _): (&Request, u64)| request.switchover.is_none() || !is_ending;
+        if let Some(record) = unfinished.filter(|_| self.requests.first(now).is_some_and(is_refused)) {
             let suffix = match self.guided_request(now) {
                 Some(_) => "; a Job executes it, so delete that Job, wait for the operator to take over, and retry",
                 None => self.exclude_gone_servers(now),
