@@ -21,6 +21,8 @@ dev/kubernetes/up.sh --control-plane
 run "$@"
 dev/kubernetes/down.sh
 
+export BATON_AUDIT_LOG="$PWD/target/bench/audit.log"
+rm -f "$BATON_AUDIT_LOG"
 dev/kubernetes/up.sh
 dev/images/load.sh baton
 dev/helm install baton charts/baton --namespace bench --create-namespace --wait --timeout 300s \

@@ -29,7 +29,9 @@ else
 fi
 # The API server exits if etcd does not respond within 20 s.
 wait_for etcd etcd http_ok http://127.0.0.1:2379/health
-ensure_component kube-apiserver \
+audit=()
+[ -z "${BATON_AUDIT_LOG:-}" ] || audit=(--audit-policy-file="$kube/config/audit.yaml" --audit-log-path="$BATON_AUDIT_LOG")
+ensure_component kube-apiserver "${audit[@]}" \
   --etcd-servers=http://127.0.0.1:2379 \
   --advertise-address="$node_ip" --bind-address=0.0.0.0 --secure-port=6443 \
   --tls-cert-file="$pki/server.crt" --tls-private-key-file="$pki/server.key" \

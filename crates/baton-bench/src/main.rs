@@ -104,7 +104,8 @@ async fn run(settings: &Settings) -> anyhow::Result<()> {
     let cases: Vec<_> = SCENARIOS
         .iter()
         .map(|scenario| scenario.name)
-        .chain([proxy::SWITCHOVERS, proxy::OVERLOAD, proxy::THROUGHPUT, monitoring::NAME, sharding::NAME])
+        .chain([proxy::SWITCHOVERS, proxy::OVERLOAD, proxy::THROUGHPUT, sharding::NAME])
+        .chain([monitoring::NAME, monitoring::THROTTLED])
         .chain(protection::CASES)
         .chain(runbook::CASES)
         .collect();
@@ -125,6 +126,9 @@ async fn run(settings: &Settings) -> anyhow::Result<()> {
         proxy::measure(settings, &kubernetes, &mut table).await?;
         if settings.includes(monitoring::NAME) {
             monitoring::measure(settings, &mut table).await?;
+        }
+        if settings.includes(monitoring::THROTTLED) {
+            monitoring::measure_throttled(settings, &mut table).await?;
         }
         if settings.includes(sharding::NAME) {
             sharding::measure(settings, &mut table).await?;

@@ -1,5 +1,6 @@
 //! Measures failovers with a pre-check, a Job and post-hooks. The operator and its Jobs run in pods.
 
+mod api;
 mod cut;
 mod overload;
 mod platform;
@@ -38,8 +39,10 @@ use super::{
 const ONE: &str = "runbook";
 const MANY: &str = "runbook-20";
 const MORE: &str = "runbook-40";
+const MIXED: &str = "runbook-replicas";
+const SLOW: &str = "runbook-slow-api";
 const CUT: &str = "runbook-cut";
-pub(crate) const CASES: [&str; 5] = [ONE, MANY, MORE, CUT, overload::NAME];
+pub(crate) const CASES: [&str; 7] = [ONE, MANY, MORE, MIXED, SLOW, CUT, overload::NAME];
 /// Time in which the operator opens its spare sessions, and new pods become idle.
 const SETTLE: Duration = Duration::from_secs(6);
 
@@ -93,16 +96,21 @@ impl Samples {
 
 pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table: &mut Table) -> anyhow::Result<()> {
     let (platform, mut samples) = (Platform::start(kubernetes).await?, Samples::default());
+    let one = |label, hooks| Case { label, clusters: 1, hooks, replicas_lost: 0, has_slow_api: false };
+    let many = |label, clusters, hooks| Case { clusters, ..one(label, hooks) };
     let cases = [
-        (ONE, Case { label: "In pods: primary killed, no hooks", clusters: 1, hooks: Hooks::None }),
-        (ONE, Case { label: "In pods: primary killed, runbook", clusters: 1, hooks: Hooks::Runbook }),
-        (MANY, Case { label: "In pods: 20 primaries killed, runbook", clusters: 20, hooks: Hooks::Runbook }),
-        (MANY, Case { label: "In pods: 20 primaries killed, no hooks", clusters: 20, hooks: Hooks::None }),
-        (MORE, Case { label: "In pods: 40 primaries killed, runbook", clusters: 40, hooks: Hooks::Runbook }),
+        (ONE, one("In pods: primary killed, no hooks", Hooks::None)),
+        (ONE, one("In pods: primary killed, runbook", Hooks::Runbook)),
+        (SLOW, Case { has_slow_api: true, ..one("In pods: primary killed, 200 ms per API write", Hooks::Runbook) }),
+        (MANY, many("In pods: 20 primaries killed, runbook", 20, Hooks::Runbook)),
+        (MANY, many("In pods: 20 primaries killed, no hooks", 20, Hooks::None)),
+        (MORE, many("In pods: 40 primaries killed, runbook", 40, Hooks::Runbook)),
+        (MIXED, Case { replicas_lost: 20, ..many("In pods: 20 primaries and 20 replicas killed", 20, Hooks::Runbook) }),
     ];
     for (_, case) in (0..settings.runs).flat_map(|_| &cases).filter(|(name, _)| settings.includes(name)) {
         Box::pin(case.by_baton(kubernetes, &platform, &mut samples)).await?;
-        if let Some(program) = &settings.orchestrator {
+        if let Some(program) = settings.orchestrator.as_ref().filter(|_| !case.has_slow_api && case.replicas_lost == 0)
+        {
             samples.add(case.label, "ms", "orchestrator", Box::pin(case.by_orchestrator(program, &platform)).await?);
         }
     }
@@ -118,8 +126,12 @@ pub(crate) async fn measure(settings: &Settings, kubernetes: &Kubernetes, table:
 
 struct Case {
     label: &'static str,
+    /// Number of clusters that lose their primary.
     clusters: usize,
     hooks: Hooks,
+    /// Number of further clusters that lose their only replica.
+    replicas_lost: usize,
+    has_slow_api: bool,
 }
 
 impl Case {
@@ -130,7 +142,7 @@ impl Case {
             _ => (Options { series: Series::Mysql57, replicas: 1, more: Vec::new(), ..failover::options(true) }, 1, 2),
         };
         let mut clusters = Vec::new();
-        for _ in 0..self.clusters {
+        for _ in 0..self.clusters + self.replicas_lost {
             clusters.push(Cluster::start(&options, |config| Config { writers, rate, ..config }).await?);
         }
         platform.list(&clusters).await?;
@@ -145,15 +157,26 @@ impl Case {
     ) -> anyhow::Result<()> {
         let clusters = self.start(platform).await?;
         pods::protect(kubernetes, platform, &clusters, self.hooks).await?;
-        let is_runbook = self.clusters == 1 && self.hooks == Hooks::Runbook;
+        let is_runbook = self.clusters == 1 && self.hooks == Hooks::Runbook && !self.has_slow_api;
         if is_runbook {
             let used = pods::waiting_job_usage().await?;
             samples.add("Largest waiting Job, resident memory", "MiB", "Baton", used.memory_kib / 1024.0);
             samples.add("Largest waiting Job, without the program's file", "MiB", "Baton", used.anonymous_kib / 1024.0);
             samples.add("Busiest waiting Job, CPU", "millicores", "Baton", used.cpu * 10.0);
         }
-        samples.add(self.label, "ms", "Baton", kill_primaries(&clusters).await?);
-        let records = pods::finish(kubernetes, &clusters).await?;
+        if self.has_slow_api {
+            api::slow_down_writes(|| 200).await?;
+        }
+        let (clusters, others) = clusters.split_at(self.clusters);
+        let outage = kill(clusters, others).await?;
+        samples.add(self.label, "ms", "Baton", outage.failovers_ms);
+        let records = pods::finish(kubernetes, clusters).await?;
+        api::end_delays()?;
+        let period = outage.began..outage.began + Duration::from_secs_f64(outage.failovers_ms / 1000.0);
+        samples.add(&format!("{}; until then", self.label), "API requests", "Baton", api::requests(&period)?);
+        if !others.is_empty() {
+            samples.add(&format!("{}; writes without a replica", self.label), "ms", "Baton", outage.replicas_ms);
+        }
         if self.hooks == Hooks::Runbook {
             platform.await_job_rows(clusters.len()).await?;
             let by_job = records.iter().map(|it| f64::from(pods::is_by_job(it))).sum();
@@ -170,27 +193,43 @@ impl Case {
         let servers: Vec<_> = clusters.iter().flat_map(|cluster| cluster.topology.addresses()).collect();
         let scripts = if self.hooks == Hooks::Runbook { platform.scripts()? } else { Value::Null };
         let _orchestrator = manager::orchestrator(program, folder.path(), &servers, &scripts).await?;
-        let last_ms = kill_primaries(&clusters).await?;
+        let last_ms = kill(&clusters, &[]).await?.failovers_ms;
         platform.await_job_rows(if self.hooks == Hooks::Runbook { clusters.len() } else { 0 }).await?;
         Ok(last_ms)
     }
 }
 
-/// Kills all primaries at a random time between two probes. Returns the milliseconds until each cluster has had a write.
-async fn kill_primaries(clusters: &[Cluster]) -> anyhow::Result<f64> {
+/// The time of a fault, and the milliseconds until the last cluster of each kind has had a write.
+struct Outage {
+    began: Timestamp,
+    failovers_ms: f64,
+    replicas_ms: f64,
+}
+
+/// Kills the primaries of `clusters` and the last replicas of `others`, at a random time between two probes.
+async fn kill(clusters: &[Cluster], others: &[Cluster]) -> anyhow::Result<Outage> {
     sleep(SETTLE + Duration::from_millis(RandomState::new().hash_one(0) % 1000)).await;
-    let pid = |cluster: &Cluster| Pid::from_raw(cluster.topology.servers.first()?.pid()?.try_into().ok()?);
-    let faults: Vec<_> = clusters.iter().map(|cluster| cluster.writers.now_us()).collect();
-    eprintln!("killing at {}", Timestamp::now());
-    for cluster in clusters {
+    let now_us = |clusters: &[Cluster]| Vec::from_iter(clusters.iter().map(|cluster| cluster.writers.now_us()));
+    let (faults, other_faults) = (now_us(clusters), now_us(others));
+    let mut outage = Outage { began: Timestamp::now(), failovers_ms: 0.0, replicas_ms: 0.0 };
+    eprintln!("killing at {}", outage.began);
+    let primaries = clusters.iter().map(|cluster| cluster.topology.servers.first());
+    for server in primaries.chain(others.iter().map(|cluster| cluster.topology.servers.last())) {
+        let pid = server.and_then(|server| Pid::from_raw(server.pid()?.try_into().ok()?));
         // The fixture would wait for each to exit.
-        kill_process(pid(cluster).context("the primary is not running")?, Signal::KILL)?;
+        kill_process(pid.context("a server is not running")?, Signal::KILL)?;
     }
-    let mut last_ms = 0.0_f64;
+    let dead = now_us(others);
     for (cluster, fault_us) in clusters.iter().zip(faults) {
-        last_ms = last_ms.max(cluster.first_write_ms(fault_us).await?);
+        outage.failovers_ms = outage.failovers_ms.max(cluster.first_write_ms(fault_us).await?);
     }
-    Ok(last_ms)
+    for ((cluster, fault_us), dead_us) in others.iter().zip(other_faults).zip(dead) {
+        // The ACK of a write may have left the replica just before it died.
+        let at_us = cluster.writers.written_elsewhere("", dead_us + 100_000, DEADLINE).await;
+        let waited = Duration::from_micros(at_us.context("writes did not continue without the replica")? - fault_us);
+        outage.replicas_ms = outage.replicas_ms.max(waited.as_secs_f64() * 1000.0);
+    }
+    Ok(outage)
 }
 
 /// Returns the milliseconds from the writable primary of `record` to the request of the hook `monitoring`.

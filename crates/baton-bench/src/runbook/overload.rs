@@ -1,26 +1,22 @@
 //! Counts the failovers that a Job completes in the overload mode of tests/faults/overload.rs: saturated cores, 1 to 3 s
 //! for each write to the API server, and servers at `max_connections`.
 
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 use anyhow::Context;
-use axum::{Json, Router, routing::post};
-use baton_http::tls::{Certificates, Clients};
 use baton_testing::{
-    folder::Folder, kubernetes::Kubernetes, process::run, series::Series, servers::Account, statistics::Sample,
-    topology::Options, writers::Config,
+    kubernetes::Kubernetes, series::Series, servers::Account, statistics::Sample, topology::Options, writers::Config,
 };
 use futures::future::try_join_all;
-use serde_json::{Value, json};
-use tokio::{net::TcpListener, time::sleep};
+use serde_json::Value;
+use tokio::time::sleep;
 
 use super::{
-    Cluster, SETTLE,
-    platform::{NODE, Platform},
+    Cluster, SETTLE, api,
+    platform::Platform,
     pods::{self, Hooks},
 };
 use crate::{
-    failover::DEADLINE,
     overload::{saturate_cores, write_delay_ms},
     table::Table,
 };
@@ -61,13 +57,13 @@ async fn fail_batch(kubernetes: &Kubernetes, platform: &Platform) -> anyhow::Res
     platform.list(&clusters).await?;
     pods::protect(kubernetes, platform, &clusters, Hooks::Runbook).await?;
     sleep(SETTLE).await;
-    slow_down_writes().await?;
+    api::slow_down_writes(write_delay_ms).await?;
     let busy = saturate_cores()?;
     let pauses =
         try_join_all(clusters.iter_mut().zip(2..).map(|(cluster, turn)| fail(cluster, INTERVAL * turn))).await?;
     platform.await_job_rows(BATCH).await?;
     drop(busy);
-    run("kubectl", &["delete", "validatingwebhookconfiguration", NAME])?;
+    api::end_delays()?;
     Ok(pauses.into_iter().zip(pods::finish(kubernetes, &clusters).await?).collect())
 }
 
@@ -85,46 +81,4 @@ async fn fail(cluster: &mut Cluster, delay: Duration) -> anyhow::Result<f64> {
     let pause_ms = cluster.first_write_ms(fault_us).await;
     drop(idle);
     pause_ms
-}
-
-/// Registers an admission webhook that delays each write of the operator and its Jobs.
-async fn slow_down_writes() -> anyhow::Result<()> {
-    let (folder, identity) = (Folder::new()?, rcgen::generate_simple_self_signed([NODE.to_owned()])?);
-    fs::write(folder.path().join("tls.crt"), identity.cert.pem())?;
-    fs::write(folder.path().join("tls.key"), identity.signing_key.serialize_pem())?;
-    let acceptor = Certificates::new(folder.path().to_owned(), Clients::Anonymous, DEADLINE)
-        .acceptor()
-        .context("no certificate")?;
-    let listener = TcpListener::bind((NODE, 0)).await?;
-    let own = format!("request.userInfo.username.startsWith('system:serviceaccount:{}:')", crate::NAME);
-    let webhook = json!({
-        "name": "slow.bench.example", "admissionReviewVersions": ["v1"], "sideEffects": "None",
-        "clientConfig": {"url": format!("https://{}/", listener.local_addr()?),
-            "caBundle": data_encoding::BASE64.encode(identity.cert.pem().as_bytes())},
-        "rules": [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], "resources": ["*/*"]}],
-        "matchConditions": [{"name": "own", "expression": own}],
-    });
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let Ok(stream) = acceptor.accept(stream).await else { continue };
-            tokio::spawn(baton_http::serve_connection(
-                stream,
-                Router::new().route("/", post(admit)),
-                DEADLINE,
-                sleep(DEADLINE),
-            ));
-        }
-    });
-    let configuration = json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration",
-        "metadata": {"name": NAME}, "webhooks": [webhook]});
-    let file = folder.path().join("webhook.json");
-    fs::write(&file, configuration.to_string())?;
-    run("kubectl", &["apply", "--filename", &file.to_string_lossy()])?;
-    Ok(())
-}
-
-async fn admit(Json(review): Json<Value>) -> Json<Value> {
-    sleep(Duration::from_millis(write_delay_ms())).await;
-    Json(json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview",
-        "response": {"uid": review["request"]["uid"], "allowed": true}}))
 }
