@@ -132,3 +132,19 @@ pub fn nearest(groups: &[Group], name: &str) -> Option<&'static str> {
     let best = names.map(|known| (likeness(known), known)).max_by(|one, other| one.0.total_cmp(&other.0));
     best.filter(|(likeness, _)| *likeness >= 0.75).map(|(_, known)| known)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Compiling each of a thousand such patterns took seconds.
+    #[test]
+    fn patterns_of_a_list_are_checked_without_being_compiled() {
+        let large = r"\pL{200}1";
+        assert!(Kind::Pattern.problem(&json!(large)).unwrap().contains("when compiled"));
+        assert_eq!(Kind::Filters.problem(&json!([large])), None);
+        assert!(Kind::Filters.problem(&json!([large, "("])).unwrap().contains("is invalid"));
+    }
+}

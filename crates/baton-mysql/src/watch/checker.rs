@@ -328,3 +328,37 @@ async fn warm_up(session: &mut Session) -> Result<(), SessionError> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::{Account, Tls, TlsMode};
+
+    #[tokio::test(start_paused = true)]
+    async fn late_test_connection_is_not_repeated_early() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let account = Account { user: "baton".to_owned(), password: "baton".into() };
+        let options = Options::for_account(account, Tls::new(TlsMode::Disabled, None, None, BTreeMap::new()));
+        let pace = ProbeSchedule {
+            interval_ms: 1000,
+            answer_ms: 1000,
+            hurry_ms: None,
+            held: false,
+            closes: false,
+            lag: false,
+        };
+        let checker = Checker {
+            addr: silent.local_addr().unwrap().to_string().parse().unwrap(),
+            options: watch::channel(Arc::new(Options { connect_ms: 1000, ..options })).1,
+            pace: watch::channel(pace).1,
+            connected: watch::channel(true).1,
+            known: Arc::default(),
+            checks: watch::Sender::default(),
+            servers: None,
+            now: Arc::new(|| Mono(0)),
+        };
+        tokio::time::timeout(TEST_CONNECT_INTERVAL * 3, checker.run()).await.unwrap_err();
+        silent.set_nonblocking(true).unwrap();
+        assert_eq!(silent.incoming().map_while(Result::ok).count(), 3);
+    }
+}

@@ -215,3 +215,22 @@ async fn values_are_written_back_unescaped() {
     let entries = stored["spec"]["maintenance"].as_array().unwrap();
     assert!(entries.len() > 1 && entries.iter().all(|entry| has_hostile_string(&entry["reason"])), "{entries:?}");
 }
+
+#[tokio::test]
+async fn api_server_selects_the_records_of_a_cluster() {
+    let (server, queries) = (crate::tests::with(&degraded()), tokio::sync::watch::Sender::new(Vec::new()));
+    let (inner, seen) = (server.client(), queries.clone());
+    let service = tower::service_fn(move |request| {
+        let inner = inner.clone();
+        async move { inner.send(request).await }
+    });
+    let service = tower::ServiceExt::map_request(service, move |request: http::Request<kube::client::Body>| {
+        seen.send_modify(|all| all.push(request.uri().query().unwrap_or_default().to_owned()));
+        request
+    });
+    let api =
+        Api::namespaced_with(kube::Client::new(service, "prod"), "prod", &ApiResource::erase::<MysqlFailover>(&()));
+    server.put("mysqlfailovers", &succeeded());
+    assert_eq!(list_of(api, "shop").await.unwrap().len(), 1);
+    assert_eq!(*queries.borrow(), ["&fieldSelector=spec.clusterName%3Dshop"]);
+}
