@@ -537,7 +537,23 @@ async fn probes_after_an_action_show_its_settings(series: Series) {
     }
 }
 
+async fn late_probe_fails_and_keeps_its_session(series: Series) {
+    let mut topology = Topology::start(&Options::new(series, 0)).await.unwrap();
+    let server = &mut topology.servers[0];
+    let mut watched = Watched::start(server.addr(), options(), ProbeSchedule { answer_ms: 3000, ..pace(20) });
+    watched.until(Result::is_ok).await.0.unwrap();
+    let session = "SELECT GROUP_CONCAT(thread_id) FROM performance_schema.user_variables_by_thread \
+        WHERE variable_value = 'baton/watch'";
+    let before = server.value(session).await.unwrap();
+    server.freeze().unwrap();
+    assert_eq!(watched.until(Result::is_err).await.0.unwrap_err().kind, FailureKind::Silent);
+    server.thaw().unwrap();
+    assert!(watched.until(Result::is_ok).await.0.unwrap().took_ms < 3000, "a late response is not reported");
+    assert_eq!(server.value(session).await.unwrap(), before);
+}
+
 on_series! {
+    late_probe_fails_and_keeps_its_session: Mysql84;
     semi_sync_settings_are_as_new_as_read_only: Mysql57 Mysql84 Mysql97 MariaDb1011;
     probes_after_an_action_show_its_settings: Mysql84;
 }

@@ -8,9 +8,10 @@ mod semi_sync;
 mod setup;
 mod sql_cache;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use mysql_async::Row;
+use tokio::time::timeout;
 
 use self::{gtid_cache::GtidCache, processes::Process, sql_cache::SqlCache};
 use crate::{
@@ -40,6 +41,7 @@ use baton_core::model::{
 
 /// Maximum number of replicas that are read from one server.
 const DOWNSTREAM_MAX: usize = 200;
+const LABEL: &str = "the probe";
 
 /// Results of the background checks of a server, which run on separate connections and are merged into each probe.
 #[derive(Debug, Clone, Default)]
@@ -162,6 +164,44 @@ pub async fn take(
     probe: ProbeOptions,
     now: impl Fn() -> Mono,
 ) -> Result<Box<Observation>, SessionError> {
+    take_patiently(session, cache, probe, now, Patience { timeouts: 0, on_timeout: drop }).await
+}
+
+/// The number of timeouts after which a probe still waits for its response, and the receiver of their errors.
+pub(crate) struct Patience<F> {
+    pub(crate) timeouts: u64,
+    pub(crate) on_timeout: F,
+}
+
+impl<F: FnMut(SessionError)> Patience<F> {
+    async fn query(
+        &mut self,
+        session: &mut Session,
+        sql: &ProbeSql,
+        probe: ProbeOptions,
+    ) -> Result<Vec<Vec<Row>>, SessionError> {
+        let first_ms = probe.budget_ms.saturating_add(probe.pause_ms.unwrap_or_default());
+        let all_ms = first_ms.saturating_add(probe.budget_ms.saturating_mul(self.timeouts));
+        let mut query = pin!(session.query(LABEL, &sql.text, sql.parts.len(), all_ms));
+        for passed in 0..self.timeouts {
+            let wait_ms = if passed == 0 { first_ms } else { probe.budget_ms };
+            match timeout(Duration::from_millis(wait_ms), &mut query).await {
+                Ok(result) => return result,
+                Err(_) => (self.on_timeout)(SessionError::silent(LABEL, first_ms)),
+            }
+        }
+        query.await
+    }
+}
+
+/// Like [`take`], but a late response leaves the session usable.
+pub(crate) async fn take_patiently(
+    session: &mut Session,
+    cache: &mut ProbeCache,
+    probe: ProbeOptions,
+    now: impl Fn() -> Mono,
+    mut patience: Patience<impl FnMut(SessionError)>,
+) -> Result<Box<Observation>, SessionError> {
     let pause_ms = probe.pause_ms.unwrap_or_default();
     loop {
         let names = if probe.slow { semi_sync::all_names(&cache.semi_sync) } else { Vec::new() };
@@ -179,9 +219,8 @@ pub async fn take(
             semi_sync: &names,
         });
         let started = now();
-        let ProbeSql { text, parts } = &*sql;
-        let results = session.query("the probe", text, parts.len(), probe.budget_ms.saturating_add(pause_ms)).await;
-        let results = match results {
+        let parts = &sql.parts;
+        let results = match patience.query(session, &sql, probe).await {
             Err(error) if error.lacks_privilege() => {
                 let part = parts.get(error.answered).copied().filter(|part| part.optional()).ok_or(error)?;
                 if part == Part::SemiSyncVariables && !names.is_empty() {

@@ -26,7 +26,7 @@ use super::{
     error::SessionError,
     execute::MysqlServers,
     options::Options,
-    probe::{self, CheckResults, ProbeCache, ProbeOptions},
+    probe::{self, CheckResults, Patience, ProbeCache, ProbeOptions},
     session::{ConnectionHints, Session},
 };
 use baton_core::model::{
@@ -37,6 +37,9 @@ use baton_core::model::{
 
 /// Interval between full probes, which also read the values that change rarely.
 const FULL_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// Number of timeouts in a row that a session survives. A new session costs a login and the most expensive probe, which
+/// would keep a slow server slow.
+const TIMEOUTS_PER_SESSION: u64 = 3;
 /// Longest wait for the first read of a server's configuration (the survey).
 const FIRST_SURVEY: Duration = Duration::from_millis(500);
 /// Maximum pause between connection attempts, in milliseconds: during the first seconds of an outage, and overall.
@@ -261,7 +264,7 @@ impl Watch {
     }
 
     /// Takes one probe. If urgent probing starts while the server is in `DO SLEEP`, this replaces the session with a
-    /// new connection and returns `None`. The caller then probes again.
+    /// new connection and returns `None`. The caller then probes again, as it does after a late response.
     async fn probe(
         &mut self,
         session: &mut Session,
@@ -271,8 +274,17 @@ impl Watch {
     ) -> Result<Option<Box<Observation>>, SessionError> {
         let now = Arc::clone(&self.now);
         let mut cache = std::mem::take(&mut state.cache);
+        let (addr, results, connected) = (self.addr.clone(), self.probe_results.clone(), state.connected.clone());
+        let mut is_late = false;
+        let on_timeout = |error: SessionError| {
+            is_late = true;
+            connected.send_replace(false);
+            // A full channel has older results than this one, and the next timeout reports again.
+            drop(results.try_send((addr.clone(), Err(error.failure(now())))));
+        };
+        let patience = Patience { timeouts: TIMEOUTS_PER_SESSION, on_timeout };
         let taken = async {
-            let taken = probe::take(session, &mut cache, probe, move || now());
+            let taken = probe::take_patiently(session, &mut cache, probe, &*now, patience);
             tokio::pin!(taken);
             tokio::select! {
                 taken = &mut taken => return Ok(taken),
@@ -287,7 +299,8 @@ impl Watch {
         match taken {
             Ok(taken) => {
                 state.cache = cache;
-                taken.map(Some)
+                state.full_probe_at.take_if(|_| is_late);
+                taken.map(|observed| (!is_late).then_some(observed))
             }
             Err(fresh) => {
                 *session = fresh;
