@@ -62,11 +62,11 @@ impl Grants {
     }
 
     /// Checks whether the account's sessions wait for an account statement (M13). Static global privileges and those of a
-    /// session with a role are checked without its lock.
-    pub(crate) fn waits_for_account_statements(&self, version: Version) -> bool {
-        let (held, has_role) = (self.global(), self.0.iter().any(|line| !line.contains(" ON ")));
+    /// session with a role are checked without its lock. `held` is the result of [`Self::global`].
+    pub(crate) fn waits_for_account_statements(&self, version: Version, held: &BTreeSet<String>) -> bool {
+        let has_role = self.0.iter().any(|line| !line.contains(" ON "));
         let has_roles = version.flavor == Flavor::MySql && version.series() >= (8, 0);
-        has_roles && !has_role && !(holds(&held, "SELECT") && holds(&held, "SUPER"))
+        has_roles && !has_role && !(holds(held, "SELECT") && holds(held, "SUPER"))
     }
 
     /// Returns the account for a `GRANT` statement that a message prints. It is quoted again, because MySQL 5.x does not escape

@@ -59,7 +59,7 @@ pub(super) fn read(cache: &ProbeCache, version: Version, executed: &GtidSet) -> 
         (!survey.grants.may_cover("INSERT", "baton"), SchemaGrant::Baton),
         (version.flavor == Flavor::MySql && !survey.grants.may_cover("INSERT", "mysql"), SchemaGrant::Plugins),
         (probed.may_persist_read_only && !may_persist_only, SchemaGrant::PersistOnly),
-        (survey.grants.waits_for_account_statements(version), SchemaGrant::Role),
+        (survey.grants.waits_for_account_statements(version, &survey.privileges), SchemaGrant::Role),
     ];
     Setup {
         account: survey.grants.account(),
