@@ -86,6 +86,11 @@ impl StatusInput {
         )
     }
 
+    /// Returns the number of servers that respond.
+    pub(crate) fn answering(&self) -> usize {
+        self.view.iter().flat_map(|view| &view.servers).filter(|it| it.state == Reachability::Answering).count()
+    }
+
     /// Checks whether a recovery is running according to the engine or to its `MysqlFailover` record. Either of the two
     /// can show it first.
     pub(crate) fn is_recovering(&self) -> bool {

@@ -50,6 +50,10 @@ const UNREACHABLE_HOLD: Duration = Duration::from_secs(1);
 const RECOVERY_URGENT_PACE: Duration = Duration::from_secs(1);
 /// Minimum time between two ordinary status writes while a recovery is running, when server states change often.
 const RECOVERY_PACE: Duration = Duration::from_secs(3);
+/// Number of changes in which servers respond that are written at the usual pace, and the time between further ones. On
+/// an overloaded machine, servers come and go all the time, and writes about that would add to the load.
+const FLAPS_MAX: u32 = 6;
+const FLAP_PACE: Duration = Duration::from_secs(10);
 
 /// The part of the stored `MysqlCluster` that decides whether a status write is needed.
 #[derive(Debug)]
@@ -87,6 +91,8 @@ pub struct StatusWriter {
     key: ClusterKey,
     newest: Option<Stored>,
     pace: Duration,
+    /// Time at which the written changes in which servers respond are paid off, at `FLAP_PACE` each.
+    flaps_until: Instant,
     permits: WritePermits,
     limiter: RecoveryLimiter,
 }
@@ -99,6 +105,7 @@ impl StatusWriter {
             key: key.clone(),
             newest: None,
             pace: PACE,
+            flaps_until: Instant::now(),
             permits: WritePermits::default(),
             limiter: RecoveryLimiter::default(),
         }
@@ -162,6 +169,9 @@ impl StatusWriter {
             };
             let result = Box::pin(self.write(&wanted)).await;
             drop(writing);
+            if written.as_ref().is_some_and(|old| old.answering() != wanted.answering()) {
+                self.flaps_until = self.flaps_until.max(Instant::now()) + FLAP_PACE;
+            }
             match result {
                 Err(error) if !error.is_not_found() => {
                     tracing::warn!(%error, "failed to write the MysqlCluster status; retrying");
@@ -191,7 +201,13 @@ impl StatusWriter {
         };
         let held = held_since.zip(hold_duration(wanted)).map(|(held_since, duration)| held_since + duration);
         let paced = last.map(|last| last + pace);
-        paced.max(held).unwrap_or_else(Instant::now)
+        let is_same_primary = |old: &StatusInput| {
+            (old.generation, old.epoch(), &old.last_failover)
+                == (wanted.generation, wanted.epoch(), &wanted.last_failover)
+        };
+        let damped =
+            self.flaps_until.checked_sub(FLAP_PACE * FLAPS_MAX).filter(|_| written.is_some_and(is_same_primary));
+        paced.max(held).max(damped).unwrap_or_else(Instant::now)
     }
 
     /// Writes the status if it differs from the stored one. Returns whether it wrote.
@@ -238,7 +254,7 @@ mod tests {
             Problem,
             tests::{shown, view},
         },
-        core::model::id::Epoch,
+        core::{model::id::Epoch, report::status::Reachability},
         testing::api_server::ApiServer,
     };
 
@@ -436,6 +452,25 @@ mod tests {
         sender.send_replace(blocked);
         soon(|| status(&server)["conditions"][4]["reason"] == "Blocked").await;
         assert_eq!(server.writes().len(), 2);
+        task.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn servers_that_come_and_go_are_reported_less_often_but_a_new_epoch_at_once() {
+        let (server, mut input) = (server(), shown());
+        let (sender, receiver) = watch::channel(None);
+        let task = tokio::spawn(writer(&server).run(receiver, || true));
+        for second in 0..100 {
+            let state = if second % 2 == 0 { Reachability::Answering } else { Reachability::Unreachable };
+            input.view.as_mut().unwrap().servers[1].state = state;
+            sender.send_replace(Some(input.clone()));
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert!((10..=20).contains(&server.writes().len()), "{}", server.writes().len());
+        input.view.as_mut().unwrap().epoch = Epoch(9);
+        sender.send_replace(Some(input));
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(status(&server)["epoch"], 9);
         task.abort();
     }
 

@@ -375,10 +375,14 @@ pub(crate) async fn run_probes(
     while !probes.is_closed() {
         let targets = watching.borrow_and_update().clone();
         keep_task_on(&mut canary, targets.canary.as_ref(), |addr| Canary { addr, options: options.clone() }.run());
-        keep_task_on(&mut prepared, targets.prepared.as_ref(), |addr| epochs::prepare(addr, options.clone()));
-        keep_task_on(&mut epoch_reader, targets.reigned.as_ref(), |addr| {
-            epochs::read(addr, options.clone(), newest.clone())
-        });
+        // A late probe of the primary is no reason to repeat finished work, which costs it a login.
+        let or_done = |target: &Option<ServerAddr>, running: &Option<(ServerAddr, Task)>| {
+            let done = running.as_ref().filter(|(_, task)| task.is_finished() && targets.hurry_ms.is_some());
+            target.clone().or_else(|| done.map(|(addr, _)| addr.clone()))
+        };
+        let (prepare_on, read_on) = (or_done(&targets.prepared, &prepared), or_done(&targets.reigned, &epoch_reader));
+        keep_task_on(&mut prepared, prepare_on.as_ref(), |addr| epochs::prepare(addr, options.clone()));
+        keep_task_on(&mut epoch_reader, read_on.as_ref(), |addr| epochs::read(addr, options.clone(), newest.clone()));
         running.retain(|addr, _| targets.servers.contains_key(addr));
         servers.keep_only(|addr| targets.servers.contains_key(addr));
         for (addr, interval_ms) in &targets.servers {

@@ -155,7 +155,7 @@ fn text(part: Part, request: ProbeRequest<'_>) -> String {
             "SELECT @@global.gtid_executed AS gtid_executed, @@global.slave_parallel_workers AS workers".to_owned()
         }
         Part::SemiSyncVariables => semi_sync_variables(request.semi_sync),
-        Part::Status => status(version),
+        Part::Status => status(request),
         Part::Heartbeats => {
             "SELECT CHANNEL_NAME, COUNT_RECEIVED_HEARTBEATS FROM performance_schema.replication_connection_status"
                 .to_owned()
@@ -226,13 +226,15 @@ fn semi_sync_variables(known: &[&str]) -> String {
 }
 
 /// Builds the query for the status variables of both semi-sync plugin generations. Listing the names costs half as much
-/// as a pattern.
-fn status(version: Version) -> String {
+/// as a pattern, and the table half as much as `SHOW`, which copies every variable into a temporary table.
+fn status(ProbeRequest { version, performance_schema, denied, .. }: ProbeRequest<'_>) -> String {
+    let has_table = version.has_replication_tables() && performance_schema && !denied.contains(&Part::Heartbeats);
+    let list = if has_table { "SELECT * FROM performance_schema.global_status" } else { "SHOW GLOBAL STATUS" };
     // Versions with the replication tables report heartbeats per channel.
     let heartbeats =
         if version.has_replication_tables() { "" } else { "'Slave_received_heartbeats', 'Slave_heartbeat_period', " };
     format!(
-        "SHOW GLOBAL STATUS WHERE Variable_name IN ({heartbeats}'Rpl_semi_sync_source_status', \
+        "{list} WHERE Variable_name IN ({heartbeats}'Rpl_semi_sync_source_status', \
          'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_wait_sessions', 'Rpl_semi_sync_replica_status', \
          'Rpl_semi_sync_master_status', 'Rpl_semi_sync_master_clients', 'Rpl_semi_sync_master_wait_sessions', \
          'Rpl_semi_sync_slave_status', 'Uptime', 'Threads_connected', 'Binlog_cache_use', 'Binlog_stmt_cache_use')"
@@ -243,8 +245,8 @@ fn status(version: Version) -> String {
 const MARIADB_STATUS: [&str; 4] = ["Rpl_semi_sync_%", "Uptime", "Threads_connected", "Binlog_%cache_use"];
 
 /// Selects the number of connected semi-sync replicas, for either plugin generation.
-const CLIENTS: &str =
-    "SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_source_clients', 'Rpl_semi_sync_master_clients')";
+const CLIENTS: &str = "SELECT * FROM performance_schema.global_status \
+    WHERE Variable_name IN ('Rpl_semi_sync_source_clients', 'Rpl_semi_sync_master_clients')";
 
 /// Lists the binlog dump threads. It reads `performance_schema.threads`, which takes no lock that connecting clients
 /// need.
