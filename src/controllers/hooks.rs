@@ -235,8 +235,8 @@ impl Hooks {
     }
 
     /// Starts to read the Secrets of the `PreFailover` hooks that can veto `recovery`, so that the reads overlap with
-    /// the creation of its record. Returns whether there is such a hook.
-    pub(crate) fn prepare(&self, recovery: &Recovery) -> bool {
+    /// the creation of its record.
+    pub(crate) fn prepare(&self, recovery: &Recovery) {
         let desired = self.desired();
         let blocking = blocking_runs(&desired, &recovery.hooks, Event::PreFailover);
         for hook in blocking.iter().filter_map(|index| desired.hook(&recovery.hooks.get(*index)?.hook)) {
@@ -247,7 +247,6 @@ impl Hooks {
                 tokio::spawn(async move { check.secret.get(&api, &name).await });
             }
         }
-        !blocking.is_empty()
     }
 
     /// Waits for the `PreFailover` hooks that can veto a failover. The failover's record must already exist.

@@ -172,7 +172,7 @@ impl<W: ClusterPorts> Cluster<W> {
     pub async fn run(mut self) {
         let ports = Arc::clone(&self.ports);
         // A pending recovery only waits for responses, which wake this task anyway.
-        let is_acting = |task: &Self| task.recovery.runner().is_some_and(|it| it.record().phase != Phase::Pending);
+        let is_acting = |task: &Self| task.recovery_phase().is_some_and(|phase| phase != Phase::Pending);
         let tick_ms = |task: &Self| task.scheduler.tick_ms(is_acting(task));
         let mut tick = pin!(ports.sleep_ms(tick_ms(&self)));
         loop {
@@ -186,7 +186,11 @@ impl<W: ClusterPorts> Cluster<W> {
             let mut changed = true;
             tokio::select! {
                 biased;
-                event = step => self.recovery_event(event),
+                event = step => {
+                    let before = self.recovery_phase();
+                    self.recovery_event(event);
+                    changed = self.recovery_phase() != before;
+                }
                 probe = self.inputs.probe_results.recv() => match probe {
                     Some((addr, probe)) => changed = self.receive_probes(&addr, probe),
                     None => return,
@@ -224,10 +228,22 @@ impl<W: ClusterPorts> Cluster<W> {
         if self.scheduler.was_paused(now) && holds(Rule::GapVoids) {
             self.snapshot.watching_since = now;
         }
-        if self.scheduler.due(now, changed, self.ports.leader_until().is_some()) {
+        let phase = self.recovery_phase();
+        let waits = phase.is_some() || self.history.hold.is_some() || self.recovery.permit.is_waiting();
+        let mut is_due = self.scheduler.due(now, changed, !waits && self.ports.leader_until().is_some());
+        if !is_due && phase.is_some() {
+            self.advance_recovery();
+            is_due = self.recovery_phase() != phase;
+        }
+        if is_due {
             self.pass(now);
             self.publish(changed);
         }
+    }
+
+    /// Returns the phase of the recovery that this process executes.
+    fn recovery_phase(&self) -> Option<Phase> {
+        self.recovery.runner().map(|runner| runner.record().phase)
     }
 
     /// Checks whether all servers are down, and no recovery or user request is waiting for them.

@@ -102,6 +102,11 @@ pub trait Journal: Send + Sync + 'static {
         false
     }
 
+    /// Checks whether many recoveries run at once.
+    fn is_burst(&self) -> bool {
+        false
+    }
+
     /// Writes the current state of `recovery` to its MysqlFailover record.
     fn save(&self, recovery: &Recovery) -> impl Future<Output = Result<(), JournalError>> + Send;
 

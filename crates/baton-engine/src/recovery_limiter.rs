@@ -17,7 +17,10 @@ use std::{
 };
 
 use baton_core::model::{id::ClusterKey, time::Mono};
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
 /// Longest time for which work waits for the end of a burst.
 pub const HOLD_MAX: Duration = Duration::from_secs(5);
@@ -32,8 +35,9 @@ pub const CONCURRENT_RECOVERIES_MAX: usize = 16;
 /// Number of recoveries that may run beyond [`CONCURRENT_RECOVERIES_MAX`], each in a namespace that has no running
 /// recovery.
 const RESERVE: usize = 8;
-/// Number of recoveries that a paced limiter starts at once, and the time between further starts in milliseconds. A
-/// larger number keeps a small API server from renewing the Lease in time, which interrupts all recoveries.
+/// Number of recoveries that a paced limiter starts at once, and the time without a start after which it adds one,
+/// in milliseconds. Each further one waits that much longer: if CPU time or the API server is the limit, more recoveries
+/// only delay each other and the renewal of the Lease.
 const AT_ONCE: usize = 4;
 const PACE_MS: u64 = 300;
 /// Time after which a cluster that has not repeated its request is removed from the queue, in milliseconds.
@@ -86,7 +90,8 @@ impl Queue {
     fn admits(&self, cluster: &ClusterKey, now: Mono) -> bool {
         let taken = self.counted.len();
         let taken_by = |namespace: &str| self.counted.values().filter(|key| key.namespace == namespace).count();
-        let paced = self.granted_at.map(|at| AT_ONCE.max(taken + usize::from(now.since_ms(at) >= PACE_MS)));
+        let pace_ms = PACE_MS * u64::try_from((taken + 1).saturating_sub(AT_ONCE)).unwrap_or_default();
+        let paced = self.granted_at.map(|at| AT_ONCE.max(taken + usize::from(now.since_ms(at) >= pace_ms)));
         let most = paced.unwrap_or(usize::MAX).min(CONCURRENT_RECOVERIES_MAX);
         let limit = |round: usize| if round == 0 { CONCURRENT_RECOVERIES_MAX + RESERVE } else { most };
         if taken >= limit(taken_by(&cluster.namespace)) {
@@ -165,6 +170,12 @@ impl RecoveryLimiter {
     pub fn join(&self) -> RecoveryPermit {
         let number = self.queue().start();
         RecoveryPermit(Some((self.clone(), number)))
+    }
+
+    /// Continues the burst of another process for `duration`.
+    pub async fn follow_burst(self, duration: Duration) {
+        let _permits = [(); BURST_FROM].map(|()| self.join());
+        sleep(duration).await;
     }
 
     /// Sets whether the permit of `cluster` counts only toward a burst, because its recovery waits for a hook.
@@ -344,7 +355,7 @@ mod tests {
     #[test]
     fn paced_limiter_starts_a_few_and_then_one_at_a_time() {
         let (limiter, mut held) = (RecoveryLimiter::paced(), Vec::new());
-        for (at_ms, expected) in [(1000, 4), (1299, 4), (1300, 5), (1600, 6)] {
+        for (at_ms, expected) in [(1000, 4), (1299, 4), (1300, 5), (1899, 5), (1900, 6)] {
             let keys = (held.len()..20).map(|name| ClusterKey { namespace: "a".to_owned(), name: name.to_string() });
             held.extend(keys.filter_map(|key| limiter.try_acquire(&key, 0, Mono(at_ms))));
             assert_eq!(held.len(), expected, "at {at_ms} ms");

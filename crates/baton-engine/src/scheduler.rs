@@ -16,7 +16,12 @@ use baton_core::{
 
 /// Default time between two reconcile passes when no input arrives, in milliseconds.
 const TICK_MS: u64 = 100;
-/// Time between two reconcile passes during a recovery when no input arrives, in milliseconds.
+/// Time between two reconcile passes of an unhealthy cluster about which this process has nothing to decide, in
+/// milliseconds.
+const WAITING_MS: u64 = 250;
+/// Number of failed probes after which another one of the same kind is no change.
+const FAILURES_SETTLED: u32 = 3;
+/// Time between two steps of a running recovery when no input arrives, in milliseconds.
 const TICK_URGENT_MS: u64 = 10;
 /// Tick interval for a healthy cluster, in milliseconds. These ticks let the task detect that the process was paused.
 const TICK_STEADY_MS: u64 = 250;
@@ -79,12 +84,12 @@ impl PassScheduler {
 
     /// Returns whether a reconcile pass is due. `changed` is true if an input changed.
     ///
-    /// On an unhealthy cluster the leader runs a pass after every probe. A standby runs one only per tick or on a
-    /// change, because it has no action that another probe could make due.
-    pub(super) fn due(&self, now: Mono, changed: bool, leads: bool) -> bool {
+    /// An unhealthy cluster gets a pass after every probe if that could make an action due (`may_act`). On a standby, or
+    /// while a recovery is queued or running, it cannot.
+    pub(super) fn due(&self, now: Mono, changed: bool, may_act: bool) -> bool {
         let elapsed_ms = now.since_ms(self.passed_at);
         let periodic = elapsed_ms >= STEADY_MS && self.primary_probed_last || elapsed_ms >= STEADY_MS.saturating_mul(2);
-        changed || !self.steady && (leads || elapsed_ms >= TICK_MS) || periodic
+        changed || !self.steady && (may_act || elapsed_ms >= WAITING_MS) || periodic
     }
 
     /// Records that a reconcile pass ran, and whether it found the cluster in a steady state.
@@ -99,6 +104,9 @@ pub(super) fn shows_change(state: Option<&ServerState>, probe: &ProbeResult) -> 
     let Some(state) = state else { return false };
     match (state.answering(), probe) {
         (Some(before), Ok(now)) => !same(before, now),
+        (None, Err(now)) => {
+            state.failures < FAILURES_SETTLED || state.failure.as_ref().is_none_or(|before| before.kind != now.kind)
+        }
         _ => true,
     }
 }
@@ -297,7 +305,11 @@ mod tests {
         let failure = Failure { at: state.probed_at().unwrap(), kind: FailureKind::Silent, message: String::new() };
         assert!(shows_change(Some(&state), &Err(failure.clone())));
         let mut failing = state.clone();
-        failing.apply(Err(failure));
+        for is_change in [true, true, false] {
+            failing.apply(Err(failure.clone()));
+            assert_eq!(shows_change(Some(&failing), &Err(failure.clone())), is_change);
+        }
+        assert!(shows_change(Some(&failing), &Err(Failure { kind: FailureKind::Refused, ..failure })));
         assert!(shows_change(Some(&failing), &Ok(Box::new(state.last.unwrap()))), "the server responds again");
         assert!(!shows_change(None, &Err(failing.failure.unwrap())), "the server is not in this cluster");
     }
@@ -328,9 +340,9 @@ mod tests {
     }
 
     #[test]
-    fn standby_runs_a_pass_on_each_change_and_each_tick() {
+    fn waiting_cluster_runs_a_pass_on_each_change_and_four_times_a_second() {
         let scheduler = PassScheduler::new(Mono(0));
-        assert!(!scheduler.due(Mono(TICK_MS - 1), false, false) && scheduler.due(Mono(TICK_MS), false, false));
+        assert!(!scheduler.due(Mono(WAITING_MS - 1), false, false) && scheduler.due(Mono(WAITING_MS), false, false));
         assert!(scheduler.due(Mono(1), true, false));
     }
 

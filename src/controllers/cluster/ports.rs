@@ -3,7 +3,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 use super::{failpoint::passing, inputs};
 use crate::{
@@ -56,6 +59,8 @@ const RENEWAL_WAIT_MS: u64 = 1200;
 /// Number of connections that a full server gets for a failover Job, and the timeout of that change in milliseconds.
 const JOB_CONNECTIONS: u32 = 12;
 const MAKE_ROOM_MS: u64 = 3000;
+/// Time after which a recovery that waits for its pre-check lets another one start.
+const SLOW_PRE_CHECK: Duration = Duration::from_millis(500);
 
 /// Adapters through which the engine reaches MySQL and Kubernetes.
 pub(crate) struct ClusterPorts {
@@ -206,12 +211,19 @@ impl Journal for ClusterPorts {
         if let Some(jobs) = self.jobs.as_ref().filter(|_| hooks.desired().policy.failover.by_job) {
             jobs.prepare(recovery, hooks.desired(), self.answering());
         }
-        let has_pre_check = hooks.prepare(recovery);
+        hooks.prepare(recovery);
         passing("Begin", Box::pin(self.records.begin(recovery))).await?;
         self.written(recovery);
-        self.limiter.exempt(self.records.key(), has_pre_check);
-        let verdict = hooks.await_pre_failover(recovery).await;
-        self.limiter.exempt(self.records.key(), false);
+        let mut checking = Box::pin(hooks.await_pre_failover(recovery));
+        let verdict = match timeout(SLOW_PRE_CHECK, &mut checking).await {
+            Ok(verdict) => verdict,
+            Err(_) => {
+                self.limiter.exempt(self.records.key(), true);
+                let verdict = checking.await;
+                self.limiter.exempt(self.records.key(), false);
+                verdict
+            }
+        };
         verdict.map_err(JournalError::Vetoed)?;
         if let Some(proxies) = &self.proxies {
             Box::pin(proxies.begin(recovery, &self.servers)).await.map_err(JournalError::Vetoed)?;
@@ -225,6 +237,10 @@ impl Journal for ClusterPorts {
 
     fn is_next(&self, cluster: &ClusterKey, now: Mono) -> bool {
         self.limiter.is_next(cluster, now)
+    }
+
+    fn is_burst(&self) -> bool {
+        self.limiter.is_burst()
     }
 
     async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {

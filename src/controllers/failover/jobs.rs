@@ -18,6 +18,7 @@ use crate::{
         failover::recovery::{Phase, Recovery},
         model::id::{ClusterKey, ServerAddr},
     },
+    engine::recovery_limiter::RecoveryLimiter,
     k8s::{
         deadline::{allowance_ms, extended},
         jobs::{self, Jobs, Task, Work, pod::Program},
@@ -52,6 +53,7 @@ pub(crate) struct FailoverJobs {
     /// Value of `--lease-tier` for the Job. It determines how soon the operator takes over from a dead Job.
     tier: String,
     pub(crate) pool: Option<Pool>,
+    limiter: RecoveryLimiter,
     assignment: Arc<Mutex<Option<Assignment>>>,
 }
 
@@ -62,6 +64,7 @@ pub(crate) struct Assignment {
     job: Arc<WaitingJob>,
     /// A reading of the Job's clock, and the time at which it arrived.
     clock: (u64, Instant),
+    limiter: RecoveryLimiter,
 }
 
 impl Assignment {
@@ -76,8 +79,8 @@ impl Assignment {
         servers: Vec<ServerAddr>,
         stage: Stage,
     ) -> Result<Connections, String> {
-        let record = self.record.clone();
-        let failover = protocol::Failover { cluster, record, servers, stage, allowance_ms: allowance_ms() };
+        let (record, is_burst) = (self.record.clone(), self.limiter.is_burst());
+        let failover = protocol::Failover { cluster, record, servers, stage, allowance_ms: allowance_ms(), is_burst };
         self.job.post(protocol::FAILOVER, &failover).await
     }
 
@@ -102,6 +105,7 @@ impl FailoverJobs {
             uid: uid.to_owned(),
             tier,
             pool,
+            limiter: shared.limiter.clone(),
             assignment: Arc::default(),
         })
     }
@@ -127,7 +131,9 @@ impl FailoverJobs {
         }
         let (job, status) = self.pool.as_ref().ok_or(NOT_READY)?.fastest().await.ok_or(NOT_READY)?;
         let clock = (status.now_ms, Instant::now());
-        Ok(assignment.insert(Assignment { record: record.to_owned(), job, clock }).clone())
+        Ok(assignment
+            .insert(Assignment { record: record.to_owned(), job, clock, limiter: self.limiter.clone() })
+            .clone())
     }
 
     /// Tells a waiting Job to connect to `servers`, without waiting for it. [`Self::connect`] repeats that.
@@ -226,6 +232,7 @@ mod tests {
             uid,
             tier,
             pool: None,
+            limiter: RecoveryLimiter::default(),
             assignment: Arc::default(),
         };
         let (first, second) = (jobs.name("drill", "1"), jobs.name("drill", "2"));

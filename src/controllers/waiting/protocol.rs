@@ -49,6 +49,8 @@ pub(crate) struct Failover {
     pub(crate) stage: Stage,
     /// The time that the operator currently allows for slow responses of the API server, in milliseconds.
     pub(crate) allowance_ms: u64,
+    /// Whether the operator runs many recoveries at once. The Job sees only some of them.
+    pub(crate) is_burst: bool,
 }
 
 /// The leader's progress in a failover.

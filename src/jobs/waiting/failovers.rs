@@ -30,6 +30,8 @@ const FAILOVERS_MAX: usize = 64;
 const DEADLINE: Duration = Duration::from_secs(3600);
 /// Longest delay of the response to an offer. It is within the operator's timeout.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(800);
+/// Time after an announcement for which the operator's burst of recoveries is assumed to last.
+const BURST_LINGER: Duration = Duration::from_secs(2);
 
 struct Failovers {
     lifecycle: Arc<Lifecycle>,
@@ -53,6 +55,9 @@ impl Failovers {
     async fn announce(self: &Arc<Self>, failover: Failover) -> Result<Connections, &'static str> {
         deadline::adopt(failover.allowance_ms);
         let handoff = self.find_or_start(&failover)?;
+        if failover.is_burst {
+            tokio::spawn(self.limiter.clone().follow_burst(BURST_LINGER));
+        }
         match failover.stage {
             Stage::Beginning => {}
             Stage::Waiting => return Ok(handoff.missing(&failover.servers, LONG_POLL).await),

@@ -49,6 +49,10 @@ impl<W: ClusterPorts> Cluster<W> {
         }
         let by_job = self.desired.policy.failover.by_job;
         let when = if by_job && machine.record_suffices_for_job() { When::AtOnce } else { When::Writable };
+        if !by_job && self.ports.is_burst() {
+            // The handover costs more than the remaining steps, and other clusters still wait for a primary.
+            return;
+        }
         match self.ports.job_for(&machine.record().record, request) {
             Some(name) => machine.hand_off_to(name, when),
             None if by_job => {
