@@ -45,6 +45,8 @@ const CUT: &str = "runbook-cut";
 pub(crate) const CASES: [&str; 7] = [ONE, MANY, MORE, MIXED, SLOW, CUT, overload::NAME];
 /// Time in which the operator opens its spare sessions, and new pods become idle.
 const SETTLE: Duration = Duration::from_secs(6);
+/// Number of clusters that are added at once. Enabling semi-sync on more overloads servers that share two cores.
+const BATCH: usize = 5;
 
 /// Number of clusters that were started. It gives each its own name.
 static STARTED: AtomicU32 = AtomicU32::new(0);
@@ -135,7 +137,7 @@ struct Case {
 }
 
 impl Case {
-    async fn start(&self, platform: &Platform) -> anyhow::Result<Vec<Cluster>> {
+    async fn start(&self) -> anyhow::Result<Vec<Cluster>> {
         // More servers, or those of 8.0, would need more than two cores.
         let (options, writers, rate) = match self.clusters {
             1 => (failover::options(true), 8, 50),
@@ -145,7 +147,6 @@ impl Case {
         for _ in 0..self.clusters + self.replicas_lost {
             clusters.push(Cluster::start(&options, |config| Config { writers, rate, ..config }).await?);
         }
-        platform.list(&clusters).await?;
         Ok(clusters)
     }
 
@@ -155,8 +156,12 @@ impl Case {
         platform: &Platform,
         samples: &mut Samples,
     ) -> anyhow::Result<()> {
-        let clusters = self.start(platform).await?;
-        pods::protect(kubernetes, platform, &clusters, self.hooks).await?;
+        let (clusters, mut listed) = (self.start().await?, 0);
+        for batch in clusters.chunks(BATCH) {
+            listed += batch.len();
+            platform.list(clusters.split_at(listed).0).await?;
+            pods::protect(kubernetes, platform, batch, self.hooks).await?;
+        }
         let is_runbook = self.clusters == 1 && self.hooks == Hooks::Runbook && !self.has_slow_api;
         if is_runbook {
             let used = pods::waiting_job_usage().await?;
@@ -189,7 +194,8 @@ impl Case {
     }
 
     async fn by_orchestrator(&self, program: &Path, platform: &Platform) -> anyhow::Result<f64> {
-        let (clusters, folder) = (self.start(platform).await?, Folder::new()?);
+        let (clusters, folder) = (self.start().await?, Folder::new()?);
+        platform.list(&clusters).await?;
         let servers: Vec<_> = clusters.iter().flat_map(|cluster| cluster.topology.addresses()).collect();
         let scripts = if self.hooks == Hooks::Runbook { platform.scripts()? } else { Value::Null };
         let _orchestrator = manager::orchestrator(program, folder.path(), &servers, &scripts).await?;

@@ -86,17 +86,17 @@ impl Platform {
 
     /// Makes `clusters` the whole inventory.
     pub(super) async fn list(&self, clusters: &[Cluster]) -> anyhow::Result<()> {
-        self.execute(
-            "DELETE FROM app.clusters; DELETE FROM app.servers; DELETE FROM app.domains; DELETE FROM app.jobs",
-        )
-        .await?;
+        let mut statements =
+            Vec::from(["clusters", "servers", "domains", "jobs"].map(|it| format!("DELETE FROM app.{it}")));
         for Cluster { name, topology, .. } in clusters {
-            self.execute(&format!("INSERT INTO app.clusters VALUES ('{name}', 'Retail', TRUE, NULL)")).await?;
-            self.execute(&format!("INSERT INTO app.domains VALUES ('{name}', '{name}.db.example')")).await?;
+            statements.push(format!("INSERT INTO app.clusters VALUES ('{name}', 'Retail', TRUE, NULL)"));
+            statements.push(format!("INSERT INTO app.domains VALUES ('{name}', '{name}.db.example')"));
             for server in topology.addresses() {
-                self.execute(&format!("INSERT INTO app.servers VALUES ('{name}', '{}', 3306)", server.host())).await?;
+                statements.push(format!("INSERT INTO app.servers VALUES ('{name}', '{}', 3306)", server.host()));
             }
         }
+        // A running fleet must not read a partial inventory.
+        self.server()?.query(&format!("BEGIN; {}; COMMIT", statements.join("; "))).await?;
         Ok(())
     }
 
