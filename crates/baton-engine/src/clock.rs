@@ -26,9 +26,14 @@ pub struct SystemClock {
 }
 
 impl SystemClock {
-    /// Starts the clock. Create only one per process, because readings of different instances are not comparable.
+    /// Starts the clock. Readings of different instances are not comparable.
     pub fn start() -> Self {
         Self { started: forward() }
+    }
+
+    /// Returns the milliseconds since this clock was started. Unlike `Instant`, it counts while the machine is suspended.
+    pub fn elapsed_ms(&self) -> u64 {
+        whole_ms(forward().saturating_sub(self.started))
     }
 }
 
@@ -50,7 +55,7 @@ fn whole_ms(duration: Duration) -> u64 {
 
 impl Clock for SystemClock {
     fn now(&self) -> Mono {
-        Mono(whole_ms(forward().saturating_sub(self.started)).saturating_add(FIRST_MS))
+        Mono(self.elapsed_ms().saturating_add(FIRST_MS))
     }
 
     fn wall_ms(&self) -> u64 {

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 /// Longest time for which work waits for the end of a burst.
-pub const HOLD_MAX: Duration = Duration::from_secs(5);
+pub const HOLD_MAX: Duration = Duration::from_secs(10);
 /// Number of concurrent recoveries with which a burst begins.
 const BURST_FROM: usize = 3;
 

@@ -35,7 +35,7 @@ use crate::{
         failover::recovery::{FailedRole, Phase, Recovery},
         model::id::ClusterKey,
     },
-    engine::ports::JournalError,
+    engine::{clock::SystemClock, ports::JournalError},
     k8s::{
         cache,
         conditions::{self, DesiredCondition},
@@ -63,6 +63,8 @@ pub struct Records {
     lease_s: Option<u32>,
     /// The latest version of the running recovery's `MysqlFailover` that this process has written or read.
     newest: Arc<Mutex<Option<MysqlFailover>>>,
+    /// A clock that started with the last [`Self::save`] that has changed the record. It is locked during each.
+    saved_at: Arc<Mutex<Option<SystemClock>>>,
     /// The watched clusters. Set only in the operator, which also gives its records a finalizer.
     watched: Option<watch::Receiver<Known>>,
     /// Names of the cluster's pods, for `status.pods` of its records.
@@ -121,8 +123,8 @@ impl Records {
     pub fn new(client: &Client, key: ClusterKey) -> Self {
         let clusters = stored_cluster::clusters(client, &key.namespace);
         let records = Api::namespaced(client.clone(), &key.namespace);
-        let (newest, pods) = Default::default();
-        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest, watched: None, pods }
+        let (newest, saved_at, pods) = Default::default();
+        Self { clusters, records, key, budget: BUDGET, lease_s: None, newest, saved_at, watched: None, pods }
     }
 
     /// Configures the store for the operator.
@@ -175,8 +177,12 @@ impl Records {
     /// # Errors
     /// As [`Self::begin`].
     pub async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        let record = self.cached_or_read(&recovery.record).await?;
-        Box::pin(self.write(record, recovery, WriteAccess::Own)).await
+        let mut saved_at = self.saved_at.lock().await;
+        let (started, record) = (SystemClock::start(), self.cached_or_read(&recovery.record).await?);
+        if Box::pin(self.write(record, recovery, WriteAccess::Own)).await? {
+            *saved_at = Some(started);
+        }
+        Ok(())
     }
 
     /// Returns the watched cluster, without its spec, if `is_due` finds that it must be written. The compare-and-swap
@@ -226,17 +232,18 @@ impl Records {
         }
     }
 
-    /// Writes a `MysqlFailover`'s status by compare-and-swap, if `access` entitles this process to do so.
+    /// Writes a `MysqlFailover`'s status by compare-and-swap, if `access` entitles this process to do so. Returns whether
+    /// this call is known to have changed the record.
     async fn write(
         &self,
         record: MysqlFailover,
         recovery: &Recovery,
         access: WriteAccess<'_>,
-    ) -> Result<(), JournalError> {
+    ) -> Result<bool, JournalError> {
         let attempt =
             |newer: Option<MysqlFailover>| self.try_write(newer.unwrap_or_else(|| record.clone()), recovery, access);
         let (newest, result) = match retry_on_conflict(CAS_ATTEMPTS_MAX, attempt).await? {
-            Ok(newest) => (newest, Ok(())),
+            Ok((newest, has_changed)) => (newest, Ok(has_changed)),
             Err(newest) => (newest, Err(contended("MysqlFailover", &record.name_any()))),
         };
         *self.newest.lock().await = Some(newest);
@@ -249,14 +256,17 @@ impl Records {
         mut record: MysqlFailover,
         recovery: &Recovery,
         access: WriteAccess<'_>,
-    ) -> Result<Attempt<MysqlFailover, MysqlFailover>, JournalError> {
+    ) -> Result<Attempt<(MysqlFailover, bool), MysqlFailover>, JournalError> {
         let name = record.name_any();
         match record_swap(&record, recovery, access, self.lease_s)? {
-            Swap::Done => return Ok(Attempt::Done(record)),
+            Swap::Done => return Ok(Attempt::Done((record, false))),
             Swap::Write(status) => record.status = Some(self.pods.added_to(status)),
         }
         let error = match replace(&self.records, &record, self.budget, "write the MysqlFailover status").await {
-            Ok(written) => return Ok(Attempt::Done(written)),
+            Ok(written) => {
+                let has_changed = written.metadata.resource_version != record.metadata.resource_version;
+                return Ok(Attempt::Done((written, has_changed)));
+            }
             Err(error) if error.is_refusal() && !error.is_conflict() => return Err(record_error(&name, &error)),
             Err(error) => error,
         };
@@ -266,7 +276,7 @@ impl Records {
         })?;
         let may_retry = error.is_conflict() && !matches!(access, WriteAccess::TakeOverVersion(_));
         match record_swap(&record, recovery, access, self.lease_s)? {
-            Swap::Done => Ok(Attempt::Done(record)),
+            Swap::Done => Ok(Attempt::Done((record, false))),
             Swap::Write(_) if may_retry => Ok(Attempt::Conflict(record)),
             Swap::Write(_) => Err(unavailable(&error)),
         }

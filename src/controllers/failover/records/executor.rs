@@ -15,11 +15,12 @@ use baton_client::records::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
+use tokio::sync::MutexGuard;
 
 use super::{Records, Swap, WriteAccess, executed_by, record_swap, superseded, unavailable, update_error};
 use crate::{
     core::failover::recovery::{JobReservation, Recovery},
-    engine::ports::JournalError,
+    engine::{clock::SystemClock, ports::JournalError},
     k8s::{deadline::within, status::update_from},
     v1alpha1::{MysqlFailover, MysqlFailoverStatus, mysql_failover::status::ClaimStatus},
 };
@@ -93,7 +94,13 @@ impl Records {
 
     /// Shares the last known version of the record with `other`, which saves each write a read.
     pub(crate) fn beside(self, other: &Self) -> Self {
-        Self { newest: Arc::clone(&other.newest), ..self }
+        Self { newest: Arc::clone(&other.newest), saved_at: Arc::clone(&other.saved_at), ..self }
+    }
+
+    /// Waits for a running [`Self::save`], and returns the time since the start of the last one that has changed the record. Further
+    /// ones wait for the guard, so that they do not conflict with a renewal.
+    pub(crate) async fn saved_at(&self) -> MutexGuard<'_, Option<SystemClock>> {
+        self.saved_at.lock().await
     }
 
     /// Returns the record as [`Self::delegate_to_job`] would write it, or `None` if it is already delegated.
@@ -199,7 +206,7 @@ impl Records {
     /// As [`Self::begin`].
     pub(crate) async fn delegate_to_job(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let record = self.cached_or_read(&recovery.record).await?;
-        Box::pin(self.write(record, recovery, WriteAccess::Delegate)).await
+        Box::pin(self.write(record, recovery, WriteAccess::Delegate)).await.map(drop)
     }
 
     /// Renews the executor lease that `executor` holds on the record `name`.

@@ -232,3 +232,20 @@ async fn offer_is_void_once_a_leader_has_resumed_the_recovery() {
         assert_eq!(stored(&server).await.status.unwrap().executor.as_deref(), Some(next));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn save_counts_as_a_renewal_only_if_it_is_known_to_have_changed_the_record() {
+    let server = server();
+    let (leader, job) = (records(&server), job(&server));
+    leader.begin(&with_job()).await.unwrap();
+    let accepted = job.accept(leader.offer(&with_job()).await.unwrap().unwrap(), "job").await.unwrap();
+    for (phase, fault, renews) in [
+        (Phase::Promoting, Fault::Delay(50), true),
+        (Phase::Promoting, Fault::Delay(50), false),
+        (Phase::Writable, Fault::DoneBut(504), false),
+    ] {
+        server.set_faults(move |call| call.writes().then(|| fault.clone()));
+        job.save(&Recovery { phase, ..accepted.clone() }).await.unwrap();
+        assert_eq!(job.saved_at().await.take().is_some(), renews, "{phase:?}");
+    }
+}
