@@ -342,14 +342,16 @@ impl LeaseClient {
     /// Renews the executor lease until it expires or is lost.
     async fn keep_renewing(self, mut lease: ExecutorLease, until: watch::Sender<Option<Mono>>) {
         let pause = Duration::from_millis(self.timing.retry_ms());
+        let mut waited = Duration::ZERO;
         loop {
-            sleep(pause).await;
+            sleep(pause.saturating_sub(std::mem::take(&mut waited))).await;
             let mut saved_at = timeout(pause, self.records.saved_at()).await.ok();
             let (started, timing) = (self.clock.now(), self.timing());
             // Any change of the record makes the leader wait again. A save stores only the usual duration.
             let age_ms = saved_at.as_mut().and_then(|at| at.take()).map(|at| at.elapsed_ms() + 1);
             if let Some(age_ms) = age_ms.filter(|age_ms| timing == self.timing && *age_ms < 2 * timing.retry_ms()) {
                 lease.renewed(timing, Mono(started.0.saturating_sub(age_ms)), self.clock.now());
+                waited = Duration::from_millis(age_ms);
             } else if lease.pass(started) {
                 match self.journal(timing).renew(&self.record, &self.identity).await {
                     Ok(()) => lease.renewed(timing, started, self.clock.now()),

@@ -547,6 +547,8 @@ async fn late_probe_fails_and_keeps_its_session(series: Series) {
     let before = server.value(session).await.unwrap();
     server.freeze().unwrap();
     assert_eq!(watched.until(Result::is_err).await.0.unwrap_err().kind, FailureKind::Silent);
+    watched.pace.send_modify(|pace| pace.hurry_ms = Some(20));
+    assert_eq!(watched.next().await.unwrap_err().kind, FailureKind::Silent);
     server.thaw().unwrap();
     assert!(watched.until(Result::is_ok).await.0.unwrap().took_ms < 3000, "a late response is not reported");
     assert_eq!(server.value(session).await.unwrap(), before);

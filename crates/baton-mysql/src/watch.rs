@@ -11,7 +11,10 @@ mod surveyor;
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -275,9 +278,9 @@ impl Watch {
         let now = Arc::clone(&self.now);
         let mut cache = std::mem::take(&mut state.cache);
         let (addr, results, connected) = (self.addr.clone(), self.probe_results.clone(), state.connected.clone());
-        let mut is_late = false;
+        let is_late = AtomicBool::new(false);
         let on_timeout = |error: SessionError| {
-            is_late = true;
+            is_late.store(true, Ordering::Relaxed);
             connected.send_replace(false);
             // A full channel has older results than this one, and the next timeout reports again.
             drop(results.try_send((addr.clone(), Err(error.failure(now())))));
@@ -290,6 +293,10 @@ impl Watch {
                 taken = &mut taken => return Ok(taken),
                 () = wait_for_urgent(&mut self.pace), if probe.pause_ms.is_some() => {}
             }
+            // The sleep of a late probe is over, and its further timeouts must be reported.
+            if is_late.load(Ordering::Relaxed) {
+                return Ok(taken.await);
+            }
             match self.connect(options, state).await {
                 Ok(fresh) => Err(fresh),
                 Err(_) => Ok(taken.await),
@@ -299,6 +306,7 @@ impl Watch {
         match taken {
             Ok(taken) => {
                 state.cache = cache;
+                let is_late = is_late.into_inner();
                 state.full_probe_at.take_if(|_| is_late);
                 taken.map(|observed| (!is_late).then_some(observed))
             }

@@ -169,8 +169,9 @@ impl StatusWriter {
             };
             let result = Box::pin(self.write(&wanted)).await;
             drop(writing);
-            if written.as_ref().is_some_and(|old| old.answering() != wanted.answering()) {
-                self.flaps_until = self.flaps_until.max(Instant::now()) + FLAP_PACE;
+            if result.is_ok() && written.as_ref().is_some_and(|old| old.answering() != wanted.answering()) {
+                let now = Instant::now();
+                self.flaps_until = self.flaps_until.clamp(now, now + FLAP_PACE * FLAPS_MAX) + FLAP_PACE;
             }
             match result {
                 Err(error) if !error.is_not_found() => {

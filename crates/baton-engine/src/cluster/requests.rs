@@ -15,6 +15,9 @@ use baton_core::{
     model::{id::ServerAddr, time::Mono},
 };
 
+/// Longest wait of a switchover for the last steps of a recovery, in milliseconds. Later requests wait behind it.
+const ENDING_WAIT_MS: u64 = 30_000;
+
 impl<W: ClusterPorts> Cluster<W> {
     /// Returns the next failover or switchover request to answer, and its age in milliseconds. A switchover is withheld
     /// while a server is being moved for a switchover, or while a `MysqlOperation` is partly done. A request for a
@@ -227,7 +230,10 @@ impl<W: ClusterPorts> Cluster<W> {
         // Users see a recovery as done once its new primary is writable, so a switchover waits for the remaining steps.
         let own = running.map(|runner| runner.record()).filter(|record| record.phase.promoted());
         let is_ending = own.or(self.history.last.as_ref()).map(|it| &it.record) == unfinished.as_ref();
-        let is_refused = |(request, _): (&Request, u64)| request.switchover.is_none() || !is_ending;
+        let is_refused = |(request, open_ms): (&Request, u64)| {
+            let has_time = request.switchover.is_some_and(|it| open_ms < it.patience_ms.min(ENDING_WAIT_MS));
+            !(is_ending && has_time && request.problem.is_none())
+        };
         if let Some(record) = unfinished.filter(|_| self.requests.first(now).is_some_and(is_refused)) {
             let suffix = match self.guided_request(now) {
                 Some(_) => "; a Job executes it, so delete that Job, wait for the operator to take over, and retry",

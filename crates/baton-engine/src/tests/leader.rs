@@ -340,8 +340,13 @@ async fn switchover_waits_for_the_last_steps_of_a_recovery_that_has_promoted() {
     let ending = History { requests, last: Some(last), ..held() };
     let (mut task, leader) = leader(policy(), ending.clone()).await;
     assert_eq!(run_for(&mut task, &leader, "begin", 1000).await, None);
-    task.inputs.1.send_replace(History { unfinished: None, hold: None, ..ending });
+    task.inputs.1.send_replace(History { unfinished: None, hold: None, ..ending.clone() });
     run_for(&mut task, &leader, "begin", 3000).await.expect("the switchover should start");
+
+    let hold = ending.hold.clone().map(|hold| JobReservation { patience_ms: 60_000, ..hold });
+    let (mut task, leader) = self::leader(policy(), History { hold, ..ending }).await;
+    let busy = "drill fails NothingElseUnderWay: another recovery is in progress (MysqlFailover shop-2)";
+    run_for(&mut task, &leader, busy, 5000).await.expect("the wait should end");
 }
 
 #[tokio::test(start_paused = true)]
