@@ -19,8 +19,6 @@ const TICK_MS: u64 = 100;
 /// Time between two reconcile passes of an unhealthy cluster about which this process has nothing to decide, in
 /// milliseconds.
 const WAITING_MS: u64 = 250;
-/// Number of failed probes after which another one of the same kind is no change.
-const FAILURES_SETTLED: u32 = 3;
 /// Time between two steps of a running recovery when no input arrives, in milliseconds.
 const TICK_URGENT_MS: u64 = 10;
 /// Tick interval for a healthy cluster, in milliseconds. These ticks let the task detect that the process was paused.
@@ -104,9 +102,6 @@ pub(super) fn shows_change(state: Option<&ServerState>, probe: &ProbeResult) -> 
     let Some(state) = state else { return false };
     match (state.answering(), probe) {
         (Some(before), Ok(now)) => !same(before, now),
-        (None, Err(now)) => {
-            state.failures < FAILURES_SETTLED || state.failure.as_ref().is_none_or(|before| before.kind != now.kind)
-        }
         _ => true,
     }
 }
@@ -305,11 +300,7 @@ mod tests {
         let failure = Failure { at: state.probed_at().unwrap(), kind: FailureKind::Silent, message: String::new() };
         assert!(shows_change(Some(&state), &Err(failure.clone())));
         let mut failing = state.clone();
-        for is_change in [true, true, false] {
-            failing.apply(Err(failure.clone()));
-            assert_eq!(shows_change(Some(&failing), &Err(failure.clone())), is_change);
-        }
-        assert!(shows_change(Some(&failing), &Err(Failure { kind: FailureKind::Refused, ..failure })));
+        failing.apply(Err(failure));
         assert!(shows_change(Some(&failing), &Ok(Box::new(state.last.unwrap()))), "the server responds again");
         assert!(!shows_change(None, &Err(failing.failure.unwrap())), "the server is not in this cluster");
     }

@@ -334,14 +334,14 @@ async fn request_is_refused_while_a_job_executes_a_recovery() {
 async fn switchover_waits_for_the_last_steps_of_a_recovery_that_has_promoted() {
     let options = SwitchoverOptions { dry_run: false, max_block_ms: 3000, patience_ms: 3000 };
     let requests = vec![Request { switchover: Some(options), ..request() }];
-    let mut last = baton_core::testing::record::recovery(2, "job", &addr("old"));
+    let mut last = baton_core::testing::record::recovery(2, "job", &addr("r1"));
     (last.record, last.new_primary) = ("shop-2".to_owned(), Some(addr("p")));
     last.phase = baton_core::failover::recovery::Phase::Writable;
     let ending = History { requests, last: Some(last), ..held() };
     let (mut task, leader) = leader(policy(), ending.clone()).await;
     assert_eq!(run_for(&mut task, &leader, "begin", 1000).await, None);
     task.inputs.1.send_replace(History { unfinished: None, hold: None, ..ending.clone() });
-    run_for(&mut task, &leader, "begin", 3000).await.expect("the switchover should start");
+    assert!(run_for(&mut task, &leader, "begin", 3000).await.is_some(), "{:?}", leader.done);
 
     let hold = ending.hold.clone().map(|hold| JobReservation { patience_ms: 60_000, ..hold });
     let (mut task, leader) = self::leader(policy(), History { hold, ..ending }).await;

@@ -101,6 +101,10 @@ impl Servers for World {
 }
 
 impl Journal for World {
+    fn is_next(&self, cluster: &ClusterKey, now: Mono) -> bool {
+        self.turns.is_next(cluster, now)
+    }
+
     fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
         self.turns.try_acquire(cluster, priority, now)
     }
