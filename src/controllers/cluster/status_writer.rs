@@ -50,8 +50,8 @@ const UNREACHABLE_HOLD: Duration = Duration::from_secs(1);
 const RECOVERY_URGENT_PACE: Duration = Duration::from_secs(1);
 /// Minimum time between two ordinary status writes while a recovery is running, when server states change often.
 const RECOVERY_PACE: Duration = Duration::from_secs(3);
-/// Number of changes in which servers respond that are written at the usual pace, and the time between further ones. On
-/// an overloaded machine, servers come and go all the time, and writes about that would add to the load.
+/// A *flap* is a change in the number of responding servers. After `FLAPS_MAX` of them, the status is written only every
+/// `FLAP_PACE`. On an overloaded machine, servers come and go all the time, and writes about that would add to the load.
 const FLAPS_MAX: u32 = 6;
 const FLAP_PACE: Duration = Duration::from_secs(10);
 
@@ -91,7 +91,7 @@ pub struct StatusWriter {
     key: ClusterKey,
     newest: Option<Stored>,
     pace: Duration,
-    /// Time at which the written changes in which servers respond are paid off, at `FLAP_PACE` each.
+    /// Time until which the written flaps count. Each adds `FLAP_PACE`.
     flaps_until: Instant,
     permits: WritePermits,
     limiter: RecoveryLimiter,

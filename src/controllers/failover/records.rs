@@ -63,7 +63,7 @@ pub struct Records {
     lease_s: Option<u32>,
     /// The latest version of the running recovery's `MysqlFailover` that this process has written or read.
     newest: Arc<Mutex<Option<MysqlFailover>>>,
-    /// A clock that started with the last [`Self::save`] that has changed the record. It is locked during each.
+    /// A clock that started with a Job's last [`Self::save`] that has changed the record. It is locked during each.
     saved_at: Arc<Mutex<Option<SystemClock>>>,
     /// The watched clusters. Set only in the operator, which also gives its records a finalizer.
     watched: Option<watch::Receiver<Known>>,
@@ -177,9 +177,11 @@ impl Records {
     /// # Errors
     /// As [`Self::begin`].
     pub async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
-        let mut saved_at = self.saved_at.lock().await;
+        // Only a Job renews a lease. In the operator, a failover must not wait for the write of a relocation.
+        let saved_at = if self.lease_s.is_some() { Some(self.saved_at.lock().await) } else { None };
         let (started, record) = (SystemClock::start(), self.cached_or_read(&recovery.record).await?);
-        if Box::pin(self.write(record, recovery, WriteAccess::Own)).await? {
+        let has_changed = Box::pin(self.write(record, recovery, WriteAccess::Own)).await?;
+        if let Some(mut saved_at) = saved_at.filter(|_| has_changed) {
             *saved_at = Some(started);
         }
         Ok(())
