@@ -9,6 +9,13 @@ use crate::{
     hooks::shell,
 };
 
+/// Counts the logins to a server until it is made writable.
+const LOGINS: &str = "SELECT COUNT(*) FROM mysql.general_log WHERE command_type = 'Connect' AND argument LIKE 'baton@%' AND event_time < \
+    (SELECT MIN(event_time) FROM mysql.general_log WHERE argument LIKE '%INSERT INTO baton.epoch%')";
+/// The Job's five sessions (probes, survey, lag query, promotion lock and epoch row), and a test connection each of the
+/// operator and the Job.
+const LOGINS_MAX: u32 = 7;
+
 /// Returns a spec with a prestarted pre-check that runs `script`, and a post-hook.
 fn spec(site: &Site, script: &str) -> Value {
     let mut check = shell("check", &["PreFailover"], "Abort", script);
@@ -30,6 +37,9 @@ async fn waiting_jobs_fail_two_clusters_over_without_a_new_pod() {
     }
     site.ready_jobs(3).await;
     assert_eq!(site.fixture.kubernetes.list("Job").await.unwrap().len(), 3, "the clusters share the Jobs");
+    for (_, topology) in &clusters {
+        topology.servers[1].query("SET GLOBAL log_output = 'TABLE', general_log = ON").await.unwrap();
+    }
     clusters.iter_mut().for_each(|(_, topology)| topology.servers[0].crash().unwrap());
     for (name, topology) in &clusters {
         let record = site.finished(&format!("{name}-epoch-1")).await;
@@ -38,6 +48,8 @@ async fn waiting_jobs_fail_two_clusters_over_without_a_new_pod() {
         assert_contains(&record["executor"], &["waiting-failovers-"]);
         assert_eq!(record["hooks"][1]["message"], format!("{name} may go"));
         assert_eq!(topology.servers[1].value("SELECT @@read_only").await.unwrap(), "0");
+        let logins: u32 = topology.servers[1].value(LOGINS).await.unwrap().parse().unwrap();
+        assert!((1..=LOGINS_MAX).contains(&logins), "{logins} logins before the first write");
     }
     assert!(site.fixture.logged("failover is promoting the new primary", "recovery").is_empty());
     assert_eq!((site.received("/end").len(), site.own_jobs().await), (2, vec![]));

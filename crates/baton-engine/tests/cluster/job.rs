@@ -49,3 +49,17 @@ async fn problem_of_the_primary_needs_probes_from_after_the_recovery() {
     task.look(3).await;
     assert!(has_problem(&task));
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_the_executor_job_uses_a_job_during_a_burst() {
+    for (by_job, others, has_job) in [(false, 0, true), (false, 2, false), (true, 2, true)] {
+        let servers = Cluster::primary_and_replicas(1);
+        let mut task = Task::start_with(servers, "p", History::default(), |it| it.policy.failover.by_job = by_job);
+        task.world.saves.store(true, Relaxed);
+        task.world.has_jobs.store(true, Relaxed);
+        let _permits = Vec::from_iter((0..others).map(|_| task.world.turns.join()));
+        kill_primary(&mut task).await;
+        assert!(task.begun() > 0);
+        assert_eq!(task.world.jobs_named.load(Relaxed) > 0, has_job, "{by_job} {others}");
+    }
+}

@@ -56,6 +56,7 @@ pub struct World {
     pub keeps: AtomicBool,
     pub members: Mutex<Option<Membership>>,
     pub has_jobs: AtomicBool,
+    pub jobs_named: AtomicU64,
     pub turns: RecoveryLimiter,
 }
 
@@ -74,6 +75,7 @@ impl Clock for World {
 
 impl Jobs for World {
     fn job_for(&self, _: &str, _: &str) -> Option<String> {
+        self.jobs_named.fetch_add(1, Ordering::Relaxed);
         self.has_jobs.load(Ordering::Relaxed).then(|| "job".to_owned())
     }
     async fn start_job(&self, _: &Recovery) -> Result<(), String> {
@@ -103,6 +105,10 @@ impl Servers for World {
 impl Journal for World {
     fn is_next(&self, cluster: &ClusterKey, now: Mono) -> bool {
         self.turns.is_next(cluster, now)
+    }
+
+    fn is_burst(&self) -> bool {
+        self.turns.is_burst()
     }
 
     fn turn(&self, cluster: &ClusterKey, priority: u32, now: Mono) -> Option<RecoveryPermit> {
@@ -181,6 +187,7 @@ impl Task {
             keeps: AtomicBool::default(),
             members: Mutex::default(),
             has_jobs: AtomicBool::default(),
+            jobs_named: AtomicU64::default(),
             turns: RecoveryLimiter::default(),
         });
         let mut policy = policy();

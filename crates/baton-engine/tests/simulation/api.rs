@@ -1,7 +1,7 @@
 //! The simulated API server. It holds one cluster's records, its status with the epoch, its client routing, and the
 //! Lease.
 //!
-//! A loop of reads and conditional writes in `src/k8s/records` is a single step here, because only its last write
+//! A loop of reads and conditional writes in `src/controllers/failover/records` is a single step here, because only its last write
 //! determines the outcome.
 
 use std::{
@@ -42,6 +42,8 @@ pub enum WriteMode {
     Taken(String),
     /// The writer is the executor, and hands the record to its Job.
     Leave,
+    /// The writer is a Job, and accepts the leader's offer of this exact version.
+    Offered(u64),
 }
 
 /// A stored record. It is created first and gets its status in a separate write.
@@ -245,6 +247,7 @@ impl Api {
             (WriteMode::Taken(version), hold) if hold.as_ref().map(|hold| &hold.version) != Some(version) => {
                 return Err(elsewhere());
             }
+            (WriteMode::Offered(version), _) if stored.version != *version => return Err(elsewhere()),
             _ => {}
         }
         let executor = executor.filter(|executor| !executor.is_empty() || matches!(mode, WriteMode::Taken(_)));
@@ -252,7 +255,7 @@ impl Api {
             (_, Some(executor)) if *executor == recovery.executor => true,
             (WriteMode::Begin, None) => true,
             (WriteMode::Over(from), Some(executor)) => executor == from,
-            (WriteMode::Taken(_), _) => true,
+            (WriteMode::Taken(_) | WriteMode::Offered(_), _) => true,
             _ => false,
         };
         if !ours {

@@ -16,6 +16,7 @@ pub struct Coverage {
     pub adopted: bool,
     pub job_finished: bool,
     pub job_replaced: bool,
+    pub offer_accepted: bool,
 }
 
 pub const PROMISE_KEPT: &str = "FailoverReady was True and the failover worked";
@@ -26,6 +27,7 @@ pub const SYNC_DEFERRED: &str = "a replica applied a backlog with deferred synci
 pub const ADOPTED: &str = "a server adopted transactions that Baton had written on another";
 pub const JOB_FINISHED: &str = "a Job finished a recovery";
 pub const JOB_REPLACED: &str = "a leader took over from a Job that had the executor lease";
+pub const OFFER_ACCEPTED: &str = "a waiting Job accepted the leader's offer";
 
 impl Fleet {
     /// Returns every situation, and whether this run reached it.
@@ -53,6 +55,7 @@ impl Fleet {
             (ADOPTED, self.coverage.adopted),
             (JOB_FINISHED, self.coverage.job_finished),
             (JOB_REPLACED, self.coverage.job_replaced),
+            (OFFER_ACCEPTED, self.coverage.offer_accepted),
         ]
     }
 }

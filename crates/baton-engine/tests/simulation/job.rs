@@ -10,16 +10,16 @@ use baton_core::{
 };
 use baton_engine::{
     job_executor::JobExecutor,
-    ports::{Clock, Journal, JournalError},
+    ports::{Clock, Journal, JournalError, Leadership},
     probe_schedule::ClusterProbeSchedule,
 };
 use tokio::{
-    sync::{Notify, mpsc, watch},
+    sync::{Notify, mpsc, oneshot, watch},
     time::{Duration, timeout},
 };
 
 use super::{
-    api::{Api, is_job},
+    api::{Api, Stored, WriteMode, is_job},
     operator::{Gate, Process, spawn},
     ports::Ports,
     probes::{self, ProbeSchedule},
@@ -30,6 +30,34 @@ use super::{
 const PROBE_QUEUE: usize = 1024;
 /// Polling interval for a record that has not been handed to the Job yet, in milliseconds.
 const ASK_MS: u64 = 100;
+
+/// Time for which the leader waits for the response to an offer, in milliseconds.
+const ACCEPT_MS: u64 = 800;
+
+/// The leader's offer of one version of a record.
+#[derive(Debug)]
+pub struct Offer {
+    recovery: Recovery,
+    version: u64,
+    /// The simulation's time at which the leader's Lease may end.
+    until: u64,
+    accepted: oneshot::Sender<()>,
+}
+
+/// Offers a record to its waiting Job, and returns whether the Job is known to have accepted.
+pub async fn offer(ports: &Ports, recovery: &Recovery) -> bool {
+    let (accepted, response) = oneshot::channel();
+    let left_ms = ports.leader_until().map_or(0, |until| until.since_ms(ports.now()));
+    let is_sent = ports.sim.with(|state| {
+        let is_own = |stored: &&Stored| stored.status.as_ref().is_some_and(|it| it.executor == recovery.executor);
+        let stored = state.api.records.get(&recovery.record).filter(is_own);
+        stored.zip(state.offers.get(&recovery.record)).is_some_and(|(stored, job)| {
+            let until = state.fleet.now + left_ms;
+            job.try_send(Offer { recovery: recovery.clone(), version: stored.version, until, accepted }).is_ok()
+        })
+    });
+    is_sent && matches!(timeout(Duration::from_millis(ACCEPT_MS), response).await, Ok(Ok(())))
+}
 
 /// The fault that a Job suffers, if any. Times are in milliseconds.
 #[derive(Debug, Clone, Copy)]
@@ -56,7 +84,11 @@ pub fn announce(sim: &Arc<Sim>, record: &str) {
 
 /// Runs the Job for `record` to its end. A waiting Job begins after `ready_ms`.
 pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy, ready_ms: Option<u64>) {
+    let (offered, offers) = mpsc::channel(1);
     let (process, fault, delay_ms) = sim.with(|state| {
+        if ready_ms == Some(0) {
+            state.offers.insert(record.clone(), offered);
+        }
         let random = &mut state.random;
         let (rate, offset_ms) = (random.between(950, 1050), random.below(1_000_000));
         let after_ms = random.between(1, 500);
@@ -98,7 +130,7 @@ pub async fn start(sim: Arc<Sim>, record: String, mut policy: Policy, ready_ms: 
     }
     tasks.push(spawn(&sim, &gate, probes::set_pace(watching, paces)));
     let (ended, ends) = watch::channel(false);
-    tasks.push(spawn(&sim, &gate, work(Arc::clone(&ports), carrier, record, ended)));
+    tasks.push(spawn(&sim, &gate, work(Arc::clone(&ports), carrier, record, offers, ended)));
     await_exit(&process, &gate, fault, ready_ms.is_some(), ends).await;
     tasks.iter().for_each(tokio::task::JoinHandle::abort);
     sim.with(|state| state.log_event(|| format!("{} ends", process.identity)));
@@ -132,8 +164,14 @@ async fn await_exit(process: &Process, gate: &Gate, fault: JobFault, waited: boo
 }
 
 /// Main task of the Job: takes the executor lease, and runs the recovery while renewing the lease.
-async fn work(ports: Arc<Ports>, mut carrier: JobExecutor<Ports>, record: String, ended: watch::Sender<bool>) {
-    let claimed = carrier.observe(Box::pin(take(&ports, &record))).await;
+async fn work(
+    ports: Arc<Ports>,
+    mut carrier: JobExecutor<Ports>,
+    record: String,
+    offers: mpsc::Receiver<Offer>,
+    ended: watch::Sender<bool>,
+) {
+    let claimed = carrier.observe(Box::pin(take(&ports, &record, offers))).await;
     if let Some((recovery, right)) = claimed {
         let carried = tokio::select! {
             biased;
@@ -150,7 +188,7 @@ async fn work(ports: Arc<Ports>, mut carrier: JobExecutor<Ports>, record: String
 }
 
 /// Waits until the record is handed over, and takes its executor lease. Returns `None` if there is nothing to do.
-async fn take(ports: &Ports, record: &str) -> Option<(Recovery, ExecutorLease)> {
+async fn take(ports: &Ports, record: &str, mut offers: mpsc::Receiver<Offer>) -> Option<(Recovery, ExecutorLease)> {
     loop {
         let name = record.to_owned();
         let read = ports.sim.call(ports.process.operator, move |api: &mut Api, _| api.read(&name)).await;
@@ -168,8 +206,29 @@ async fn take(ports: &Ports, record: &str) -> Option<(Recovery, ExecutorLease)> 
                 return (!recovery.phase.finished()).then_some((recovery, right));
             }
         }
-        ports.sleep_ms(ASK_MS).await;
+        tokio::select! {
+            biased;
+            Some(offer) = offers.recv() => if let Some(accepted) = accept(ports, offer).await {
+                return Some(accepted);
+            },
+            () = ports.sleep_ms(ASK_MS) => {}
+        }
     }
+}
+
+/// Takes the record and its executor lease from the leader in one write, unless the offer has expired.
+async fn accept(ports: &Ports, offer: Offer) -> Option<(Recovery, ExecutorLease)> {
+    let (started, recovery) = (ports.now(), Recovery { executor: ports.process.identity.clone(), ..offer.recovery });
+    (ports.sim.now() < offer.until).then_some(())?;
+    ports.write(&recovery, WriteMode::Offered(offer.version)).await.ok()?;
+    let right = ExecutorLease::claimed(Timing::FAST, started, ports.now());
+    *ports.process.leader_until.lock().unwrap() = right.until();
+    ports.sim.with(|state| {
+        state.fleet.coverage.offer_accepted = true;
+        state.faults.recoveries.insert(recovery.record.clone(), String::new());
+    });
+    let _unsent = offer.accepted.send(());
+    Some((recovery, right))
 }
 
 /// Renews the executor lease until it is lost or expires.
@@ -178,7 +237,10 @@ async fn renew_lease(ports: &Ports, record: &str, mut right: ExecutorLease) {
     loop {
         ports.sleep_ms(Timing::FAST.retry_ms()).await;
         let started = ports.now();
-        if right.pass(started) {
+        let saved_at = ports.saved_at.lock().unwrap().take();
+        if let Some(saved_at) = saved_at.filter(|at| started.since_ms(*at) < 2 * Timing::FAST.retry_ms()) {
+            right.renewed(Timing::FAST, saved_at, started);
+        } else if right.pass(started) {
             let (name, executor) = (record.to_owned(), identity.clone());
             let renew = move |api: &mut Api, _| api.renew(&name, &executor);
             let call = ports.sim.call(ports.process.operator, renew);

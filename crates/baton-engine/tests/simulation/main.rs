@@ -24,7 +24,8 @@ mod world;
 use baton_core::model::gtid::GtidSet;
 use world::{
     coverage::{
-        ADOPTED, CLONE_INTERRUPTED, JOB_FINISHED, JOB_REPLACED, PROMISE_KEPT, REBUILT, SOURCE_TESTED, SYNC_DEFERRED,
+        ADOPTED, CLONE_INTERRUPTED, JOB_FINISHED, JOB_REPLACED, OFFER_ACCEPTED, PROMISE_KEPT, REBUILT, SOURCE_TESTED,
+        SYNC_DEFERRED,
     },
     run::{self, run},
     scenario::{
@@ -103,7 +104,7 @@ fn some_seeds_pass() {
                 REBUILT | CLONE_INTERRUPTED => REBUILDS_FROM,
                 SOURCE_TESTED | SYNC_DEFERRED => UNTUNED_FROM,
                 ADOPTED => STEPS_FROM,
-                JOB_FINISHED | JOB_REPLACED => WAITING.start,
+                JOB_FINISHED | JOB_REPLACED | OFFER_ACCEPTED => WAITING.start,
                 _ => INSTALLATIONS_FROM,
             };
             assert!(first != range || *seeds > 0, "no seed in which {situation}: {summary}");

@@ -1,4 +1,4 @@
-//! The simulated ports of one process: its clock, its leadership, and record storage that mirrors `src/k8s/records`.
+//! The simulated ports of one process: its clock, its leadership, and record storage that mirrors the operator's.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,6 +53,8 @@ pub struct Ports {
     shown: Mutex<Option<Shown>>,
     /// The servers and channels that belong to the cluster, as the engine last set them.
     pub scope: Mutex<Arc<Scope>>,
+    /// Start of the last save that has changed the record. A Job counts it as a renewal.
+    pub saved_at: Mutex<Option<Mono>>,
 }
 
 type Shown = (ServerAddr, BTreeSet<ServerAddr>, Option<Recorded>);
@@ -60,7 +62,15 @@ type Shown = (ServerAddr, BTreeSet<ServerAddr>, Option<Recorded>);
 impl Ports {
     pub fn new(sim: Arc<Sim>, process: Arc<Process>) -> Self {
         let (slots, routed) = (Mutex::default(), tokio::sync::Mutex::new(None));
-        Self { sim, process, slots, routed, shown: Mutex::default(), scope: Mutex::default() }
+        Self {
+            sim,
+            process,
+            slots,
+            routed,
+            shown: Mutex::default(),
+            scope: Mutex::default(),
+            saved_at: Mutex::default(),
+        }
     }
 
     pub fn scope(&self) -> Arc<Scope> {
@@ -99,7 +109,7 @@ impl Ports {
         }
     }
 
-    async fn write(&self, recovery: &Recovery, mode: WriteMode) -> Result<(), JournalError> {
+    pub(super) async fn write(&self, recovery: &Recovery, mode: WriteMode) -> Result<(), JournalError> {
         let (name, wanted, same) = (recovery.record.clone(), recovery.clone(), recovery.clone());
         let read = name.clone();
         let write = move |api: &mut Api, _| api.write(&name, &wanted, &mode);
@@ -212,7 +222,10 @@ impl Jobs for Ports {
         let leave = move |api: &mut Api, _| {
             if api.is_left(&name) { Ok(()) } else { api.write(&name, &wanted, &WriteMode::Leave) }
         };
-        let left = self.swap("the leaving", leave, move |api| api.is_left(&read)).await;
+        let left = match job::offer(self, recovery).await {
+            true => Ok(()),
+            false => self.swap("the leaving", leave, move |api| api.is_left(&read)).await,
+        };
         self.sim.with(|state| {
             state.log_event(|| format!("{} leaves {}: {left:?}", recovery.executor, recovery.record));
             if left.is_ok() {
@@ -234,6 +247,11 @@ impl Journal for Ports {
     async fn begin(&self, recovery: &Recovery) -> Result<(), JournalError> {
         let (name, epoch) = (recovery.record.clone(), recovery.epoch);
         let read = name.clone();
+        if is_job(&self.process.identity) {
+            // The leader has acquired the epoch before the handover.
+            self.sim.with(|state| state.began(self.process.operator, false, recovery, &Ok(())));
+            return Ok(());
+        }
         if recovery.job.is_some() {
             job::announce(&self.sim, &name);
         }
@@ -257,7 +275,12 @@ impl Journal for Ports {
     }
 
     async fn save(&self, recovery: &Recovery) -> Result<(), JournalError> {
+        let (started, is_new) =
+            (self.now(), self.sim.with(|state| state.api.read(&recovery.record)).as_ref() != Some(recovery));
         self.write(recovery, WriteMode::Own).await?;
+        if is_new {
+            *self.saved_at.lock().unwrap() = Some(started);
+        }
         if recovery.phase.finished() && self.sim.with(|state| std::mem::take(&mut state.lapses)) {
             // The watch delivers the record meanwhile. The next renewal restores the leadership.
             pause(300).await;

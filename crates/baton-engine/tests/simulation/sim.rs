@@ -6,7 +6,7 @@
 //! the same events.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -17,7 +17,7 @@ use baton_core::{
 };
 use baton_engine::cluster_state::ClusterState;
 use tokio::{
-    sync::{Notify, oneshot, watch},
+    sync::{Notify, mpsc, oneshot, watch},
     time::{Duration, Instant, sleep},
 };
 
@@ -27,6 +27,7 @@ use super::{
     check,
     faults::Faults,
     fleet::{Event, Fleet},
+    job::Offer,
     operator::{Gate, Process},
     random::Random,
     readiness::ReadinessClaim,
@@ -76,6 +77,8 @@ pub struct State {
     pub jobs: Option<Policy>,
     /// Whether a Job is already running when a failover begins.
     pub jobs_wait: bool,
+    /// The channel to each record's waiting Job.
+    pub offers: BTreeMap<String, mpsc::Sender<Offer>>,
     /// Whether the Lease is still to lapse after the last write of a recovery.
     pub lapses: bool,
     pub faults: Faults,
@@ -127,6 +130,7 @@ impl State {
             operators: (0..operators).map(|_| OperatorState::default()).collect(),
             jobs: None,
             jobs_wait: false,
+            offers: BTreeMap::new(),
             lapses: false,
             faults,
             random,

@@ -134,7 +134,9 @@ impl Setup {
     /// response.
     fn call(&self, world: &mut World, index: usize, done: bool, responded: bool) {
         let Some(leader) = &mut world.leader else { return };
-        let call = leader.calls.remove(index);
+        let (call, executor) = (leader.calls.remove(index), leader.executor);
+        let concurrent = call.concurrent().filter(|_| !responded);
+        world.abandoned.extend(concurrent.map(|call| Abandoned::Call(executor, End::TimedOut, call)));
         let result = !done || world.serve(call);
         let event = match call {
             Call::Begin(summary, false) if responded && result => {

@@ -61,13 +61,21 @@ pub(super) struct Act {
 /// A request in flight to the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Call {
-    /// Creates the record if the flag is false. The second request, with the flag true, acquires the epoch.
+    /// Starts the record if the flag is false, and otherwise acquires the epoch. The two requests are concurrent. Only a
+    /// fault makes their order visible, so the second is in flight whenever the first is lost or abandoned.
     Begin(RecordSummary, bool),
     Save(RecordSummary),
     Route(Option<u8>),
     StartJob,
     /// Replaces the record of this executor with one that has none.
     Leave(u8, RecordSummary),
+}
+
+impl Call {
+    /// Returns the request that is sent together with this one.
+    pub(super) fn concurrent(self) -> Option<Self> {
+        if let Self::Begin(summary, false) = self { Some(Self::Begin(summary, true)) } else { None }
+    }
 }
 
 /// The current executor: a leader or the Job.
@@ -177,7 +185,9 @@ impl Setup {
     pub(super) fn due(&self, world: &World) -> bool {
         let primary = world.fleet.at(world.api.primary());
         let lost = !primary.up || primary.cut;
-        world.api.unfinished().is_some() || lost && self.next_epoch(world) <= self.epochs_max
+        // An epoch that has no record was no recovery.
+        let unused = u8::from(world.api.epoch == 1 && world.api.record(1).is_none());
+        world.api.unfinished().is_some() || lost && self.next_epoch(world) <= self.epochs_max + unused
     }
 
     pub(super) fn next_epoch(&self, world: &World) -> u8 {
@@ -327,7 +337,8 @@ impl World {
         *count -= 1;
         if let Some(leader) = self.leader.take() {
             self.abandoned.extend(leader.acts.into_iter().map(|act| Abandoned::Act(leader.executor, end, act)));
-            self.abandoned.extend(leader.calls.into_iter().map(|call| Abandoned::Call(leader.executor, end, call)));
+            let calls = leader.calls.into_iter().flat_map(|call| [call].into_iter().chain(call.concurrent()));
+            self.abandoned.extend(calls.map(|call| Abandoned::Call(leader.executor, end, call)));
         }
         self.ended = Some(end);
     }
