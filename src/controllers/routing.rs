@@ -315,6 +315,9 @@ impl RouteController {
             let target = route.borrow_and_update().clone();
             let pause = if self.context.shared.leads() {
                 let began = Instant::now();
+                // A route that has failed may need a new password or key.
+                self.secret.prefers_cached =
+                    self.context.shared.limiter.is_burst() && !self.problems.borrow().contains_key(&self.name);
                 let result = self.reconcile(&target).await;
                 let result = result.map_err(|found| Problem { message: self.secret.redact(&found.message), ..found });
                 self.report(&target, &result, began.elapsed());

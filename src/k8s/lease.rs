@@ -1,8 +1,8 @@
 //! Runs the leader election. Performs the Lease requests that [`Election`] asks for, and publishes the time until which
 //! this process is the leader. All decisions are made by the election state machine.
 //!
-//! One task does this. A request times out after one retry period. Slow responses extend that timeout and the Lease. The
-//! task ends when leadership is lost, and everything that acted under it must then stop.
+//! One task does this. Slow responses extend the timeout of its requests, and the Lease. The task ends when leadership
+//! is lost, and everything that acted under it must then stop.
 
 mod handover;
 mod released;
@@ -304,13 +304,15 @@ impl<C: Clock> Elector<C> {
         }
     }
 
-    /// Performs one Lease request. Its timeout is one retry period, plus the allowance for recent slow responses.
+    /// Performs one Lease request. Its timeout is one retry period, plus the allowance for recent slow responses. A leader
+    /// waits for at least half of its remaining leadership, because a retry needs a new connection and a read.
     async fn call(&mut self, effect: Effect) -> Result<Input, CallError> {
         let (reads, replaces) = (matches!(effect, Effect::Get), matches!(effect, Effect::Replace { .. }));
         let started = self.clock.now();
         let allowance_ms = if reads { self.reads } else { self.writes }.allowance_ms(started);
-        let limit_ms = self.settings.timing.retry_ms().saturating_add(allowance_ms);
-        let left_ms = self.machine.leader_until().map(|until| until.since_ms(started)).filter(|ms| *ms < limit_ms);
+        let left_ms = self.machine.leader_until().map(|until| until.since_ms(started));
+        let limit_ms = self.settings.timing.retry_ms().saturating_add(allowance_ms).max(left_ms.unwrap_or(0) / 2);
+        let left_ms = left_ms.filter(|ms| *ms < limit_ms);
         let (clock, standing) = (Arc::clone(&self.clock), self.standing.clone());
         let timeout = async move {
             if let Some(left_ms) = left_ms {

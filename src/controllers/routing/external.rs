@@ -23,18 +23,21 @@ const REREAD_TIMEOUT: Duration = Duration::from_millis(300);
 pub(crate) struct RouteSecret {
     api: Api<Secret>,
     cached: Option<Loaded>,
+    /// Whether the cached copy is used without a read.
+    pub(super) prefers_cached: bool,
 }
 
 impl RouteSecret {
     /// Creates a reader with an empty cache for Secrets in `namespace`.
     pub(crate) fn new(client: &Client, namespace: &str) -> Self {
-        Self { api: Api::namespaced(client.clone(), namespace), cached: None }
+        Self { api: Api::namespaced(client.clone(), namespace), cached: None, prefers_cached: false }
     }
 
     /// Reads the Secret `name`. Returns the cached copy if the API server is slow or unavailable.
     pub(crate) async fn read(&mut self, name: &str) -> Result<Loaded, SecretError> {
         let cached = self.cached.take().filter(|cached| cached.name() == name);
         let loaded = match cached {
+            Some(cached) if self.prefers_cached => cached,
             Some(cached) => match timeout(REREAD_TIMEOUT, fetch(&self.api, name)).await {
                 Err(_) | Ok(Err(SecretError::Call(_))) => cached,
                 Ok(read) => read?,
@@ -95,5 +98,15 @@ mod tests {
         assert_eq!(key.read("other").await.unwrap_err().category(), "ApiUnavailable");
         server.set_faults(|_| Some(Fault::Refuse(403)));
         assert_eq!(key.read("dns").await.unwrap_err().category(), "SecretForbidden");
+    }
+
+    #[tokio::test]
+    async fn preferred_copy_is_read_only_once() {
+        let server = ApiServer::new();
+        let metadata = json!({ "name": "dns", "namespace": "default" });
+        server.put("secrets", &json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": {} }));
+        let mut key = RouteSecret { prefers_cached: true, ..RouteSecret::new(&server.client(), "default") };
+        assert_eq!(key.read("dns").await.unwrap(), key.read("dns").await.unwrap());
+        assert_eq!(server.calls().len(), 1);
     }
 }

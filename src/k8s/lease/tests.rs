@@ -354,6 +354,24 @@ async fn one_replica_leads_steadily_while_writes_take_three_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn late_renewal_is_awaited_and_a_lost_one_is_repeated_in_time() {
+    for (fault, reads) in [(Fault::SlowWrites(700), 0), (Fault::Lost, 1)] {
+        let (server, clock) = (FakeServer::start(false), VirtualClock::start());
+        let mut a = Contender::start(&server, &clock, "a", Timing::FAST);
+        a.leader_at().await;
+        pass(1_000).await;
+        let before = a.connection.requests().len();
+        a.connection.set(Some(fault));
+        pass(400).await;
+        a.connection.set(None);
+        pass(5_000).await;
+        assert!(a.is_leader(), "{fault:?}");
+        let requests = a.connection.requests();
+        assert_eq!(requests[before..].iter().filter(|method| **method == Method::GET).count(), reads, "{fault:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn joint_holders_all_lead_although_only_one_wins_the_slow_writes() {
     let (server, clock) = (FakeServer::start(false), VirtualClock::start());
     let all = [1_000, 2_000, 3_000, 3_000].map(|ms| {
