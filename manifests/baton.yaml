@@ -1286,8 +1286,9 @@ spec:
                     default: Operator
                     description: |-
                       Process that executes a failover. Operator (default): the operator promotes the new primary, and a Job does the
-                      remaining steps if Jobs are enabled. Job: a Job executes the whole failover, so the outage includes the start of
-                      its pod. The operator takes over if the Job does not start within 10s or dies.
+                      remaining steps if Jobs are enabled and fewer than three failovers run at once. Job: a Job executes the whole
+                      failover, so without a waiting Job the outage includes the start of its pod. The operator takes over if the Job
+                      does not start within 10s or dies.
                     enum:
                     - Operator
                     - Job
