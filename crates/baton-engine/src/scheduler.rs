@@ -6,7 +6,7 @@
 //! done until one of them responds.
 
 use baton_core::{
-    diagnose::analysis::Analysis,
+    diagnose::analysis::{Analysis, Code},
     model::{
         observation::{Channel, Commits, Holder, Observation, ProbeResult, SemiSync, SemiSyncSource},
         snapshot::{Reach, ServerState, Snapshot},
@@ -106,10 +106,12 @@ pub(super) fn shows_change(state: Option<&ServerState>, probe: &ProbeResult) -> 
     }
 }
 
-/// Checks whether every server responds and all analyses are structural warnings, not failures.
+/// Checks whether every server responds and no analysis can lead to an action. Besides structural warnings, those are the
+/// two that an operator causes itself when it is short of CPU time. More passes would keep it so.
 pub(super) fn is_steady_state(snapshot: &Snapshot, analyses: &[Analysis]) -> bool {
     let answering = |state: &ServerState| matches!(state.reach(), Reach::Answering(_)) || state.is_binlog_reader();
-    snapshot.servers.values().all(answering) && analyses.iter().all(|analysis| analysis.structure)
+    let is_calm = |it: &Analysis| it.structure || matches!(it.code, Code::WatchingAnew | Code::NoNewConnections);
+    snapshot.servers.values().all(answering) && analyses.iter().all(is_calm)
 }
 
 /// Checks whether all servers have been failing their probes for so long that one more failure changes no decision.
@@ -335,6 +337,20 @@ mod tests {
         let scheduler = PassScheduler::new(Mono(0));
         assert!(!scheduler.due(Mono(WAITING_MS - 1), false, false) && scheduler.due(Mono(WAITING_MS), false, false));
         assert!(scheduler.due(Mono(1), true, false));
+    }
+
+    #[test]
+    fn signs_of_an_overloaded_operator_cause_no_further_passes() {
+        let healthy = Cluster::primary_and_replicas(1).look();
+        let (mut paused, mut late) = (healthy.clone(), healthy);
+        paused.at = paused.at.plus_ms(1);
+        paused.watching_since = paused.at;
+        let failure = Failure { at: late.at, kind: FailureKind::Silent, message: String::new() };
+        late.servers.get_mut(&addr("r1")).unwrap().last.as_mut().unwrap().refuses_new = Some(failure);
+        for (snapshot, code) in [(paused, Code::WatchingAnew), (late, Code::NoNewConnections)] {
+            let analyses = analyse(&snapshot, &policy());
+            assert!(analyses.iter().any(|it| it.code == code) && is_steady_state(&snapshot, &analyses), "{analyses:?}");
+        }
     }
 
     #[test]

@@ -41,6 +41,10 @@ const TEST_CONNECT_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval between test connections after the server has refused one. One that was late is not repeated early, because
 /// the operator may be short of CPU time.
 const TEST_CONNECT_RETRY: Duration = Duration::from_secs(1);
+/// Longest time for which an operator that is short of CPU time postpones a test connection.
+const POSTPONED_MAX: Duration = Duration::from_secs(60);
+/// A short sleep, and the delay of its end from which the operator counts as short of CPU time.
+const LATE_WAKEUP: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(100));
 /// Number of consecutive failed test connections before the failure is reported. A single one may be transient.
 const REFUSALS_MIN: u32 = 2;
 /// Timeout of the statement that turns the instrumentation off, in milliseconds. It exceeds its wait for a lock.
@@ -80,6 +84,7 @@ impl Checker {
         let (mut started, mut queried_at) = (false, None::<Instant>);
         let (mut user_queries, mut uninstrument_at) = (UserQueries::default(), Instant::now());
         let due = |at: Option<Instant>, every: Duration| at.is_none_or(|at| at.elapsed() >= every);
+        let began = Instant::now();
         loop {
             tokio::select! {
                 () = sleep(ROUND) => {}
@@ -107,7 +112,8 @@ impl Checker {
             } else {
                 TEST_CONNECT_RETRY
             };
-            if started && due(tested_at, every) {
+            let is_overdue = due(tested_at.or(Some(began)), every + POSTPONED_MAX);
+            if started && due(tested_at, every) && (is_overdue || !is_short_of_cpu().await) {
                 tested_at = Some(Instant::now());
                 refusals = Box::pin(self.test_new_connection(&options, refusals, &mut uninstrument_at)).await;
                 was_late = due(tested_at, Duration::from_millis(options.connect_ms));
@@ -136,6 +142,8 @@ impl Checker {
     async fn test_new_connection(&self, options: &Options, refusals: u32, uninstrument_at: &mut Instant) -> u32 {
         let (mut session, cache) = match self.new_session(options, uninstrument_at).await {
             Ok(made) => made,
+            // The timeout says nothing about the server.
+            Err(error) if error.kind == FailureKind::Silent && is_short_of_cpu().await => return refusals,
             Err(error) => {
                 let refusals = refusals.saturating_add(1);
                 if refusals >= REFUSALS_MIN {
@@ -299,6 +307,13 @@ impl Checker {
     }
 }
 
+/// Checks whether this process's tasks wait long for their turn.
+async fn is_short_of_cpu() -> bool {
+    let began = Instant::now();
+    sleep(LATE_WAKEUP.0).await;
+    began.elapsed() >= LATE_WAKEUP.0 + LATE_WAKEUP.1
+}
+
 /// Keeps Baton's polling out of the server's statement digests, if the account may. `due_at` is the earliest time of the
 /// next attempt. Fails only if the session is no longer usable.
 async fn uninstrument(session: &mut Session, due_at: &mut Instant) -> Result<(), SessionError> {
@@ -334,8 +349,9 @@ mod tests {
     use super::*;
     use crate::options::{Account, Tls, TlsMode};
 
-    #[tokio::test(start_paused = true)]
-    async fn late_test_connection_is_not_repeated_early() {
+    /// Checks a server that never responds for `duration`. Returns the number of test connections, and whether they were
+    /// reported as failed.
+    async fn check_silent_server(duration: Duration) -> (usize, bool) {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let account = Account { user: "baton".to_owned(), password: "baton".into() };
         let options = Options::for_account(account, Tls::new(TlsMode::Disabled, None, None, BTreeMap::new()));
@@ -357,8 +373,24 @@ mod tests {
             servers: None,
             now: Arc::new(|| Mono(0)),
         };
-        tokio::time::timeout(TEST_CONNECT_INTERVAL * 3, checker.run()).await.unwrap_err();
+        let checks = checker.checks.subscribe();
+        tokio::time::timeout(duration, checker.run()).await.unwrap_err();
         silent.set_nonblocking(true).unwrap();
-        assert_eq!(silent.incoming().map_while(Result::ok).count(), 3);
+        (silent.incoming().map_while(Result::ok).count(), checks.borrow().refuses_new.is_some())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_test_connection_is_not_repeated_early() {
+        assert_eq!(check_silent_server(TEST_CONNECT_INTERVAL * 3).await, (3, true));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn starved_operator_postpones_test_connections_and_blames_no_server() {
+        tokio::spawn(async {
+            loop {
+                tokio::time::advance(Duration::from_millis(250)).await;
+            }
+        });
+        assert_eq!(check_silent_server(POSTPONED_MAX * 3).await, (2, false));
     }
 }
