@@ -9,7 +9,7 @@ use crate::{
     hooks::shell,
 };
 
-/// Counts the logins to a server until it is made writable.
+/// Counts the logins to a server until its epoch row is written.
 const LOGINS: &str = "SELECT COUNT(*) FROM mysql.general_log WHERE command_type = 'Connect' AND argument LIKE 'baton@%' AND event_time < \
     (SELECT MIN(event_time) FROM mysql.general_log WHERE argument LIKE '%INSERT INTO baton.epoch%')";
 /// The Job's five sessions (probes, survey, lag query, promotion lock and epoch row), and a test connection each of the
